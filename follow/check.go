@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file validates the RDB file of a full synchronization, when this server replicates an
+// external one (REPLICAOF). Loading begins by deleting the shard's data, so a file that cannot be
+// loaded must be refused first. The same pass collects the function libraries and search index
+// definitions for the load.
+
 // check finds everything that would stop the file from loading, before any data changes.
 func (s *session) check(ctx context.Context, f *file) error {
 	err := f.read(ctx, func(rec *rdb.Record) error { return s.checkRecord(f, rec) })

@@ -18,6 +18,10 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file downloads and decodes the RDB file of the source, the external server that this one
+// replicates (REPLICAOF). The download is stored on disk because it is read twice: once to validate
+// it while the old data still exists (check.go), and once to load it (load.go).
+
 // file is the local copy of the RDB file that the source sends for a full synchronization.
 type file struct {
 	path  string

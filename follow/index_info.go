@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/respclient"
 )
 
+// This file reconstructs the search index definitions of an external server that this one
+// replicates. Redis stores them in its RDB file in an undocumented layout, so a full
+// synchronization derives them from FT.INFO instead.
+
 // createArgs converts a reply to FT.INFO into the arguments of FT.CREATE after the name. It passes
 // unknown properties on as options, so that the parser refuses them and none is silently lost.
 func createArgs(info respclient.Reply) ([]string, error) {

@@ -16,6 +16,9 @@ import (
 	"github.com/quorate/quorate/internal/respclient"
 )
 
+// This file implements the replica's side of Redis's replication handshake: AUTH, REPLCONF and
+// PSYNC. The followed server is the external Redis-compatible server that REPLICAOF has named.
+
 // link is a connection to the followed server. One goroutine reads, and any may write.
 type link struct {
 	client  *respclient.Conn

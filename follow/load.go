@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file completes a full synchronization from the source, the external server that this one
+// replicates (REPLICAOF). It turns the source's RDB file into commands and commits them through the
+// shard's Raft log, so that every replica of the shard gets the data.
+
 // entryBytes is the approximate amount of RDB or stream data in one Raft entry.
 const entryBytes = 1 << 20
 

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// This file finds failures among the commands that were replicated from an external server. Many of
+// them run in one Raft entry, which commits even if some fail. Only their RESP replies reveal that
+// the local data may now differ from that server's.
+
 // eachReply calls visit with the reply to each command of an entry. replies is an array whose first
 // element belongs to no command and is skipped.
 func eachReply(replies []byte, visit func(i int, reply []byte)) {

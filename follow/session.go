@@ -18,6 +18,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file runs on a shard's primary while it acts as a Redis replica of an external server, the
+// source (REPLICAOF). The source's command stream is buffered in a spool, and then committed
+// through the Raft log. Each entry also records the replication position, so a new primary resumes
+// without missing or repeating a command.
+
 // session replicates the source server into the shard over one connection.
 type session struct {
 	f    *Follower

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file adapts the commands for sketches (Bloom and cuckoo filters, count-min sketches and
+// top-k lists) that are replicated from an external server. A sketch's answers depend on its hash
+// function, so both servers must use the same one. Quorate uses Redis's, except at one earlier
+// feature level (the version of the state machine's behavior).
+
 var featureLevel = regexp.MustCompile(`(?m)^feature_level:(\d+)`)
 
 // readLevel asks for the followed server's feature level, which is zero unless it is Quorate.

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/internal/respclient"
 )
 
+// This file sends ordinary commands to the followed server, the external one that this server
+// replicates. They fetch what cannot be read from its RDB file or replication stream: search index
+// definitions, time series defaults and its feature level.
+
 // A query runs a command on the followed server. An error reply is a reply, unless it is transient.
 type query func(args ...string) (respclient.Reply, error)
 

@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file connects the node to package forward, which sends clients' commands to the primaries of
+// their shards, so that several nodes can appear as one Redis server.
+
 // forwarding adapts Node to forward.Node.
 type forwarding struct{ *Node }
 

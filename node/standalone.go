@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file starts a standalone node: a server in plain (non-cluster) mode that has no peers. Its
+// writes still go through a Raft log, in a group with one voter. Encoding thresholds, such as
+// hash-max-listpack-entries, are part of that group's state, so the configured values can be
+// committed only after the log has been replayed.
+
 // openPlain opens the shard of a standalone node, whose single voter elects itself. The peer port
 // stays closed.
 func (n *Node) openPlain() error {

@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file queries how far a region has replicated. A region is a separate server with its own
+// shards, and regions exchange their writes asynchronously, as deltas ("pieces"). Each hash slot
+// has a version vector, which tells which writes of each region it contains. A view is a hash of
+// the region membership. If a question has one, only answers with the same view are accepted.
+
 // runOne executes an operation in this region, and returns its string or integer reply.
 func runOne(server Server, op fsm.Op) ([]byte, error) {
 	groups := server.Groups()

@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements CHANGES HEAD in a secondary region. The command returns the ID up to which a
+// change capture's stream covers all acknowledged writes. A client then scans the keys, and reads
+// the stream from that ID. Only the primary region ("home") records changes, so it supplies the ID.
+// It adds a token that identifies its writes so far, and this region waits for those writes.
+// Otherwise, the scan could miss a change from before the ID.
+
 const errHeadBehind = "TRYAGAIN This region has not yet received all changes up to the head: retry, or check REGIONS"
 
 type headRequest struct {

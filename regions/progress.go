@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A shard fetches the writes of other regions, its sources, as deltas, over one stream per source
+// shard. This file combines the positions of those streams. The result gives the replication lag,
+// and tells REGIONS AWAIT whether the writes that a client's token names have arrived. Sources are
+// identified by incarnation (stamp.Life), which changes when a region is restored.
+
 // progress tracks how far a shard has replicated from its sources. It publishes that in the state
 // machine, where queries for tokens and replication lag read it. Safe for concurrent use.
 type progress struct {

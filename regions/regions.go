@@ -18,6 +18,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file assembles multi-region replication and runs its background tasks. Each region is a
+// separate server with its own Raft groups, and fetches the others' writes asynchronously. The
+// membership records which regions take part and which of them may write. Regions exchange it in
+// heartbeats.
+
 // Server gives access to the local server, of which this node is a part. Safe for concurrent use.
 type Server interface {
 	// Groups returns the interface through which sessions use all shards. It returns nil while they

@@ -18,6 +18,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file answers other regions, the separate servers that replicate this database. They connect
+// to the client port. With REGIONS LINK, both sides prove that they know quorate-region-secret.
+// REGIONS CALL then carries all requests, such as heartbeats, forwarded commands, and polls for
+// deltas ("pieces"), which are the replicated writes.
+
 // The kinds of REGIONS CALL.
 const (
 	callAsk       = "ask"     // u16 slot, pieces.Question -> pieces.Answer

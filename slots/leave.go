@@ -6,6 +6,12 @@ import (
 	"slices"
 )
 
+// This file applies the changes of the slot map that alter a node's role or remove it, for CLUSTER
+// REPLICATE, FAILOVER and FORGET. Master and replica are the node roles that Redis clients see, and
+// a shard's preferred primary is the node that should lead its Raft group. The map records only the
+// desired placement, and the nodes move data and leadership afterwards. Each change returns the
+// next map, or nil if it has no effect.
+
 // Follow is a change that makes a node a replica of another node (CLUSTER REPLICATE), or a master
 // again.
 type Follow struct {

@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file records in the slot map which nodes are witnesses (quorate-witness). A witness votes
+// and stores the Raft log, but keeps no data in memory. It gives two data nodes the third vote that
+// they need for a failover.
+
 // Witnessing is a change that turns a data node into a witness, or back if On is false.
 type Witnessing struct {
 	Node string `json:"node"`

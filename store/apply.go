@@ -14,6 +14,12 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// This file connects a shard (Group) to Raft: it applies committed entries to the state machine,
+// and takes and restores snapshots. The replica that proposed an entry still has the clients'
+// batches of commands (fsm.Unit), and runs those to produce the replies. The others run the entry's
+// text. Components that cache or wait for some of the state, such as expiry and search, are updated
+// after each entry or restore, under the same lock.
+
 // groupFSM adapts a group to hashicorp/raft. Its methods run on the library's
 // one goroutine for the state machine.
 type groupFSM struct{ g *Group }

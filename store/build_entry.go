@@ -13,6 +13,12 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file builds a shard's next Raft entry from the queued requests, each of which is a batch of
+// one client's commands (fsm.Unit). All replicas must get the same result, so the primary also logs
+// its own decisions, such as the time, the random seed, evictions and memory limits. A waiter is a
+// client that is blocked in a command such as BLPOP. As in Redis, it must be served directly after
+// the write that unblocks it, so a batch may be cut there and continue in the next entry.
+
 // proposal is an entry in flight, with the requests that wait for it.
 type proposal struct {
 	requests []*request
@@ -196,8 +202,8 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	return s
 }
 
-// expiresWith returns how many expired keys an entry of these requests deletes at most.
-// Each new expiry pays for two, so that expiry keeps up with any clients.
+// expiresWith returns how many expired keys an entry of these requests deletes at most. Each expiry
+// time that clients have added raises the limit by two, so that expiry cannot fall behind.
 func (g *Group) expiresWith(reqs []*request) int {
 	keys := 2 * int(g.expiry.added.Swap(0))
 	// An empty batch exists to expire keys; see expire.go and commitFirst.

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
+// This file schedules the defragmentation of a shard's memory, in which deleted keys leave holes.
+// It is local to each replica, and unrelated to Raft log compaction. The work needs the shard's
+// lock, so it runs in short time slices, with pauses for clients.
+
 // compactLoop returns the memory of deleted keys to the system, until stop is closed.
 func (s *shardState) compactLoop(stop <-chan struct{}) {
 	for {
@@ -40,8 +44,8 @@ func (s *shardState) compactSlice() (more bool) {
 	return more
 }
 
-// compactIfTight follows an entry. Near the memory limit, writes pay for the holes that they leave, because
-// a replay can outrun compactLoop. The caller holds the shard's lock.
+// compactIfTight runs after each entry. Near the memory limit, it does one step of compaction for
+// each freed block, because a log replay can outrun compactLoop. The caller holds the shard's lock.
 func compactIfTight(m *fsm.Machine) {
 	ks := m.Keyspace()
 	if steps := ks.TakeHoles(); steps > 0 && headroom.Limited() && ks.Fragmented() && headroom.Tight() {

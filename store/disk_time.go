@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// This file measures the latency of Raft log writes. Every write waits for its leader's disk, so a
+// leader whose disk is much slower than another voter's transfers its leadership
+// (node/internal/placement/slow_disk.go).
+
 // writeTimes holds the durations of the latest log writes. The zero value is ready for concurrent
 // use.
 type writeTimes struct {

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file tests on demand whether the disk responds. A leader whose commits stall runs the same
+// trial as the other voters, and resigns if they are much faster
+// (node/internal/placement/stalled_leader.go). The watchdog is the part of Disk that tracks the
+// operations in progress, and ends the process if one hangs.
+
 // Trial writes and syncs a small file, and waits for the operations that were in progress at the call.
 // It reports whether all of that ended before ctx did.
 func (d *Disk) Trial(ctx context.Context) bool {

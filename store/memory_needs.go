@@ -11,6 +11,12 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file keeps large commands from exhausting the process's memory limit, such as that of a
+// container, which is independent of maxmemory. The primary estimates their needs and reserves that
+// much (package headroom) before it logs them. An allowance is the memory that an entry may use,
+// which is logged with it. A write-back returns the values that a cross-shard transaction has
+// changed to their own shards.
+
 // copies is how many times a request is in memory while it is applied: in the entry, in the library
 // and its caches, and as the stored value.
 const copies = 3

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
+// This file implements the queue for a shard's group commit. Each session submits a batch of its
+// client's commands (fsm.Unit), and blocks. One goroutine, the proposer, takes many batches at a
+// time and makes them one Raft entry, so that they share a disk sync and a round of replication.
+
 // drainTimeout is how long writers wait for a full queue or backlog that makes no progress.
 const drainTimeout = 5 * time.Second
 

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// This file is a shard's part in multi-region replication, in which separate servers exchange their
+// writes as deltas ("pieces"). The region state tells whether this is a secondary region (IsCopy),
+// whether several regions write (Merges), and which region writes which keys (Homes).
+
 // Region is a copy of the shard's region state that can be read without the shard's lock.
 type Region struct {
 	state atomic.Pointer[fsm.RegionState]

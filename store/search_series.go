@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/fsm/timeseries"
 )
 
+// This file runs one shard's part of a time series query that selects keys by label, such as
+// TS.MRANGE. The selection is repeated after an obstacle: a cross-shard transaction has locked
+// keys, or a series has expired by the clock but not yet by the time in the log. A long evaluation
+// needs turns, which limit how many processors queries can take from other commands (see Search).
+
 // Series runs a query by label on the primary. It returns the shard's part of the result, and the
 // slots that it has covered. Nil means all of them.
 func (s *Search) Series(ctx context.Context, db int, q *timeseries.Query, wait time.Duration) (part []byte, served *fsm.SlotSet, err error) {

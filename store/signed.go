@@ -7,7 +7,9 @@ import (
 )
 
 // signedTransport adds the replica's ID to the sender address in Raft messages, because addresses
-// need not be unique. See slots.Signature.
+// need not be unique. hashicorp/raft identifies a candidate by its address alone, so a voter could
+// otherwise vote for two candidates in one term. The signature is not cryptographic. See
+// slots.Signature.
 type signedTransport struct{ Transport }
 
 // EncodePeer implements raft.Transport.

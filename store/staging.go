@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/internal/staging"
 )
 
+// An atomic restore replaces all data with a backup. Each shard's new data is first staged: it
+// passes through the Raft log into a spool, a temporary file on every replica. Committing the
+// restore deletes the old data, and further entries load the spool. This file proposes those
+// entries, and keeps the spool from taking the disk space that the log needs.
+
 // restorer completes a shard's atomic restores without their client (fsm/staging.go). At the primary, it
 // loads a committed one, and discards an abandoned one.
 type restorer struct {
@@ -35,7 +40,7 @@ const abandonedAfter = time.Minute
 // because the log grows by whole files.
 const minStagingMargin, maxStagingMargin = 8 << 20, 48 << 20
 
-// StagingRoom returns how many more bytes a restore may write, if it has staged so many.
+// StagingRoom returns how many more bytes a restore may write, given the bytes already staged.
 func (d *Disk) StagingRoom(staged int64) int64 {
 	d.measure()
 	return d.LogRoom() - min(minStagingMargin+4*staged, maxStagingMargin)
@@ -72,7 +77,8 @@ func (g *Group) Restoring() (active, loading bool) {
 	return g.restorer.current.Load() != 0, g.restoring.Load()
 }
 
-// note follows the machine after an entry or a snapshot. The caller holds the shard's lock.
+// note copies the state of the restore from m after an entry or a snapshot. The caller holds the
+// shard's lock.
 func (r *restorer) note(m *fsm.Machine) {
 	s := m.Staging()
 	if s.Current() == 0 && r.current.Load() == 0 {

@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/internal/vector/vectorset"
 )
 
+// This file runs the background work for vector sets (VADD, VSIM). A write only stores its vector,
+// and workers later link it into an HNSW graph for approximate search. Graphs are local caches,
+// which are saved so that a restart need not rebuild them. Each worker needs a turn, which limits
+// how many processors such work can take from commands (see Search).
+
 // A VectorSetHost is the node on which LinkVectorSets runs.
 type VectorSetHost interface {
 	Groups() map[uint32]*Group

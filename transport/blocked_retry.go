@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file lets a blocking command, such as BLPOP, survive a failover or a slot migration. The
+// command waits at its shard's primary (fsm.Waiter), which may be another node. If that wait ends
+// without effect, the session sends the command again, and the client stays blocked.
+
 // unserved reports whether a wait ended without effect, because the primary changed or the keys
 // moved to another shard.
 func unserved(op *fsm.Op, w *fsm.Waiter, end fsm.End, err error) bool {

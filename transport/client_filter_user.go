@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
+// A directory user is one that an LDAP server has authenticated. Such a server accepts many
+// spellings of one name, so CLIENT KILL USER must match all of them to close all of a user's
+// sessions.
+
 // userTest returns the test for the USER option of CLIENT LIST and CLIENT KILL. It matches the
 // sessions of user, an ACL user or nil, and those of directory users with any spelling of name.
 func userTest(user *security.User, name string) clientTest {

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// This file is the server's side of "quorate backup". The tool selects a shard by naming one of its
+// hash slots with REPLCONF, and then sends SYNC like a Redis replica. It gets that shard's RDB
+// file, but no replication stream.
+
 // capaModules is the capability of a backup tool that reads the layouts of Redis's modules.
 const capaModules = "quorate-modules"
 

@@ -2,6 +2,11 @@ package transport
 
 import "errors"
 
+// This file connects Pub/Sub to the other nodes, because a subscriber may be connected to any of
+// them. In plain (non-cluster) mode, several nodes appear as one Redis server, and Delivery
+// preserves the order of messages. If it is unavailable, as in cluster mode, they are sent without
+// that guarantee. The hub holds this node's own subscriptions.
+
 // Delivery carries messages to the clients of all nodes of a plain server, in order. Safe for
 // concurrent use.
 type Delivery interface {

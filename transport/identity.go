@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
+// This file tracks who a client has authenticated as, for permission checks. That is an ACL user, a
+// user of an LDAP directory, or the operator: the built-in user of management programs that connect
+// to quorate-operator-socket, which need no password.
+
 // identity is the user that a session acts as. The session's goroutine owns it; other goroutines
 // may read operator and the atomic fields.
 type identity struct {

@@ -2,6 +2,10 @@ package transport
 
 import "sync/atomic"
 
+// This file reads from a client's socket within the memory limits for input. Bytes normally go to
+// the buffer from which commands are parsed. While a command or the output is blocked, they go to a
+// queue instead (input_queue.go), from which the buffer is filled later.
+
 // inputSource connects a session's input (reader.go) to its client and to the limits.
 type inputSource struct {
 	client     *connection

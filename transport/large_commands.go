@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// This file finds the commands that COMMANDLOG lists for their large requests or replies. Data
+// commands run in batches whose replies share one buffer, so the size of each reply is found by
+// parsing that buffer.
+
 // LargeCommand is a command whose request or reply was large.
 type LargeCommand struct {
 	Spec    *command.Spec

@@ -10,7 +10,8 @@ import (
 )
 
 // largeReplies makes a session's large replies wait for the memory budget, and accounts for those
-// that the client has not read yet.
+// that the client has not read yet. All sessions take their shares from that budget, so that many
+// concurrent reads of large values cannot exhaust the node's memory.
 type largeReplies struct {
 	charged int64 // current size of the share
 	replies share

@@ -18,8 +18,9 @@ func keepOutput() int { return knob.KeptOutput.Of(64 << 10) }
 // output is the part of a session that collects replies, accounts for their memory, and passes them to
 // the queue. The session's goroutine owns all of it except the queue.
 //
-// The buffer holds only replies. Push messages and pinned values get their places in the queue, so an
-// offset in the buffer stays valid until the next write.
+// The buffer holds only replies. Push messages and pinned values (large stored strings that are
+// sent without a copy) get their places in the queue, so an offset in the buffer stays valid until
+// the next write.
 type output struct {
 	resp.Writer
 	queue outputQueue

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// A Lua script runs inside the replicated state machine, which cannot see a node's subscribers or
+// its command table. If the script calls PUBSUB or COMMAND, the client's node computes the reply
+// here, and the script runs again with that reply as an input (see package dispatch).
+
 // answerQuery runs a script's call of PUBSUB or COMMAND. The script has checked the user's
 // permissions.
 func (s *Server) answerQuery(q *fsm.Query) []byte {

@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/node/internal/shardrpc"
 )
 
+// A client's session stays on the node to which it is connected, but its WATCH and its blocking
+// commands, such as BLPOP, are forwarded to the shard's primary. This file is the primary's
+// registry of them. It lets later requests refer to them by number, and lets the primary end them
+// when the client's node disconnects.
+
 // serving holds the watches, blocked commands and large replies that a primary keeps for other
 // nodes' sessions.
 type serving struct {

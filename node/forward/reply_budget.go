@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file limits the memory that replies take when commands are forwarded to a shard's primary,
+// or divided among shards. A batch (fsm.Unit) holds consecutive commands of one client. Its meter
+// charges the replies to a budget as they are written.
+
 // replyBudgets bound the replies to other nodes' clients until they are sent. Each node has its own
 // budget, so that one that has stopped does not cost the others' clients their replies.
 type replyBudgets struct {
@@ -29,8 +33,9 @@ func (r *replyBudgets) of(node string) *budget.Budget {
 
 // meter limits the replies of a batch from another node. The caller must close the result.
 //
-// A batch under a pause of all shards may be one part of a transaction. Below rules.BoundedReplies,
-// it is not limited, because its sender could take the error for a refusal and omit the other parts.
+// A batch under the lock on all keys may be one part of a transaction. Below rules.BoundedReplies,
+// it is not limited, because its sender could take the error for a refusal and omit the other
+// parts.
 func (r *replyBudgets) meter(node string, u *fsm.Unit, level rules.Level) *budget.Meter {
 	m := r.of(node).NewMeter(budget.Final)
 	if u.Held == 0 || level.Has(rules.BoundedReplies) {

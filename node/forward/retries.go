@@ -8,6 +8,12 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file provides the actions with which package dispatch retries an operation that has had no
+// effect: its slot has migrated, the shard lacks its script, or the script needs undeclared keys or
+// all shards. A pause, or hold, is the lock on all keys, which keeps other clients out of every
+// shard, as for a script that calls KEYS or FLUSHALL. Pinning gives all attempts under that lock
+// the same time and random seed. dispatch.Shards documents the methods.
+
 // retrying implements dispatch.Shards for one operation. It decides nothing about retries itself.
 type retrying struct {
 	allGroups

@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file is the receiving side of command forwarding, which lets a client use any node. A
+// shard's primary runs a batch of one client's commands (fsm.Unit), and returns the replies. A
+// command that blocks, such as BLPOP, becomes a wait, whose result is sent to the client's node
+// later. A subscription carries the invalidations for CLIENT TRACKING to that node.
+
 // Peer services for forwarded commands, described as request -> response. This file has most of
 // their handlers.
 const (

@@ -19,6 +19,12 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file is the entry point for commands and transactions whose keys are in several shards. One
+// of those shards coordinates. The others, the participants, lock their keys and transfer ("lend")
+// the values. A single log entry in the coordinating shard runs the transaction, and write-backs
+// then return the new values and unlock the keys. A "look" reads and watches keys without locking
+// them, for reads and blocked commands.
+
 // Node is what a Coordinator needs from the local node. All methods are safe for concurrent use.
 type Node interface {
 	ID() string

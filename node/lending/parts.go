@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file divides the keys of a cross-shard transaction by shard, so that each shard can be asked
+// to lock and transfer its own. It also retries attempts that have had no effect, for example
+// because a shard had no primary, a slot was migrating, or a command such as FLUSHALL had locked
+// all keys. Slots can move between attempts, so a division is valid for only one slot map.
+
 // A part is a transaction's share of one shard: the keys that it uses and watches there.
 type part struct {
 	group uint32

@@ -8,6 +8,12 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// This file has the state transitions of one region in multi-region replication. No Raft group
+// spans regions, so each keeps its own copy of the membership (Roster), and merges those that
+// arrive in heartbeats. Home is the primary region, which executes the writes. Merges means that
+// several regions write (active-active). A region that may have lost writes starts a new
+// incarnation ("life"), so that its new writes cannot be mistaken for the lost ones.
+
 // Region is one region's copy of the membership, together with its local state.
 type Region struct {
 	Roster

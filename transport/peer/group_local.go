@@ -2,6 +2,10 @@ package peer
 
 import "github.com/hashicorp/raft"
 
+// This file injects synthetic messages into the local Raft instance. Package store uses them for
+// actions that hashicorp/raft has no API for: making a replica forget its leader, stand for
+// election immediately, or learn the commit index.
+
 // Own passes a request to the local Raft instance as if another node had sent it, and waits for the
 // answer. It fails if Raft's queue is full.
 func (g *GroupTransport) Own(request any) (raft.RPCResponse, error) {

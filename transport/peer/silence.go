@@ -15,6 +15,12 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file speeds up failover when a node goes silent without closing its connections. TCP
+// acknowledgements distinguish a failed machine from a busy process. Once a silent leader has been
+// replaced, its connections are closed (dropped), so that calls need not wait for their timeouts. A
+// link may also fail in only one direction. A node whose pings get no answer therefore tells the
+// other end that its requests are stuck, so that a leader there can consider resigning.
+
 // unreachableAfter is how long a machine may fail to acknowledge data. It covers the loss of a packet
 // and of its first retransmission.
 const unreachableAfter = 500 * time.Millisecond
@@ -64,9 +70,9 @@ func (g *GroupTransport) Unreachable(id raft.ServerID, target raft.ServerAddress
 	return g.m.Unreachable(slots.NodeOf(string(id)), string(target))
 }
 
-// DropIfSilent is called when another node has taken over from this one. It ends all waits for a
-// connection to the node. If the node is unreachable or does not answer a ping, it also closes the
-// connections before StallTimeout has passed, and returns true.
+// DropIfSilent is called when another node has taken over as leader from nodeID. It ends all waits
+// for a connection to the node. If the node is unreachable or does not answer a ping, it also
+// closes the connections before StallTimeout has passed, and returns true.
 func (m *Mux) DropIfSilent(nodeID, addr string) bool {
 	silent := m.Unreachable(nodeID, addr)
 	addr = m.opts.Resolve(nodeID, addr)

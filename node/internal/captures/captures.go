@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file runs the background tasks of change capture (CHANGES). A capture records changes to
+// keys, from all shards, in one Redis stream. Each shard's primary runs one sender per capture,
+// which delivers the shard's changes to that stream. It also exchanges the catalog, which holds the
+// definitions of captures and search indexes, with the other primaries.
+
 const (
 	requestTimeout = 2 * time.Second // For one request to a shard.
 	checkInterval  = time.Second     // Between checks for a changed slot map, and between retries.

@@ -14,6 +14,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file is the receiving side of change capture (CHANGES), at the primary of the shard that has
+// a capture's Redis stream. Other shards send batches of items, each of which holds the changes of
+// one operation. An item may have to follow items of another shard, for example after a key has
+// migrated. Batches therefore wait in memory, and only the items that are ready are committed. The
+// response is the stream's position: how far it has each shard's items.
+
 const (
 	// inboxWait is how long a batch waits for the items on which it depends. It stays until all of
 	// it is delivered, because other batches may in turn depend on its later items.

@@ -14,6 +14,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file is the sending side of change capture (CHANGES). A shard records each operation's
+// changes as a numbered item in its outbox, a replicated queue. Its primary sends the items to the
+// shard that has the capture's Redis stream, and drops them once the stream's position covers them.
+// A vector names the undelivered items, of any shard, that later ones must follow. If such items
+// are lost, all shards enter a new epoch, and a reset entry in the stream tells its readers about
+// the gap. See package fsm/capture.
+
 const (
 	batchBytes = 1 << 20
 	// Delivered items leave the outbox at this interval, because that takes a log entry.

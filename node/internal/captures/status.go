@@ -19,6 +19,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file implements the request with which any node reads or updates a shard's state of change
+// capture (CHANGES). A capture records changes to keys in a Redis stream. Each shard has a copy of
+// the catalog, which defines the captures and search indexes, and one outbox per capture, which
+// queues the changes until the stream has them.
+
 // request asks a shard's primary for its status, after it has applied the optional fields.
 type request struct {
 	Shard   uint32

@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file collects the state of change capture (CHANGES) from all shards, because no single shard
+// knows whether a capture's Redis stream is up to date. Each reports its copy of the catalog (the
+// definitions) and its outboxes (the changes that await delivery). Positions are comparable only
+// within one epoch, and a new epoch begins whenever changes may have been lost.
+
 // slotMap returns the slot map, which is empty on a standalone node.
 func (c *Captures) slotMap() (*slots.Map, error) {
 	m := c.n.Map()

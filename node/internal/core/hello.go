@@ -5,6 +5,10 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file defines the messages with which a node finds out who is at a peer address. Nodes use
+// them to form or join a cluster, to check whether a member is alive, and to locate members whose
+// addresses have changed.
+
 // Hello is a node's description of itself, in response to SvcHello.
 type Hello struct {
 	Node    string `json:"node"`

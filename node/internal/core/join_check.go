@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// A new node that joins with the name or address of a member replaces that member, as after the
+// loss of a disk. This file keeps it from replacing one that is still running. The check needs the
+// network, so it runs on the leader of the control group (the Raft group that stores the cluster's
+// membership), and not in that group's state machine.
+
 // ErrNotAway means that a new node must wait before it replaces a member.
 var ErrNotAway = nodeerr.ErrNotAway
 

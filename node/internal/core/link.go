@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file connects a replica to the peer port, which all Raft groups of a node share. A replica
+// that is removed and later created again on the same node is a new incarnation ("life"). The group
+// number in a message includes the incarnation, so that one cannot answer for another.
+
 // link is a group's Raft transport, extended with the status requests that confirm reads.
 type link struct {
 	*peer.GroupTransport

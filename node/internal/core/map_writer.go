@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// The slot map records the cluster's nodes, its shards and the owner of each hash slot. It is the
+// state of the control group, a Raft group that spans all nodes. This file lets any node change the
+// map, or check that its own copy is current, through that group's leader.
+
 // MapWriter is a Core that can also change the slot map. It proposes changes locally if this node
 // leads the control group, and sends them to the leader otherwise.
 type MapWriter struct{ *Core }

@@ -4,6 +4,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file tracks whether the node is a witness: a Raft voter that stores the log and snapshots,
+// but keeps no data in memory. A running server can become a witness and a full replica again, so
+// the configured role may differ from the current one.
+
 // IsWitness reports whether this node has no data in memory because it is a witness.
 func (c *Core) IsWitness() bool { return c.Options.Witness || c.WitnessReplica() != nil }
 

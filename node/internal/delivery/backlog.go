@@ -5,6 +5,11 @@ import (
 	"time"
 )
 
+// This file keeps a failover from losing the Pub/Sub messages and keyspace events of committed
+// writes. Only a shard's primary sends them, and it may fail first. Each follower therefore keeps
+// the messages of the entries that it has recently applied, and sends them if it becomes the
+// primary. Receivers drop the duplicates.
+
 // A primary has delivered a message, or dropped its receivers, within about ackLimit. A replica keeps
 // its own copy somewhat longer than that, counted from its newest message.
 const (

@@ -15,6 +15,13 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file sends Pub/Sub messages and keyspace events to the other nodes in plain (non-cluster)
+// mode, where clients expect the ordering of a single Redis server. A link is an ordered,
+// acknowledged stream to one node. It carries messages if that node may have listeners: subscribers
+// or CLIENT TRACKING clients. Replies wait for the acknowledgements, so that a later command's
+// messages cannot overtake. A node that does not answer in time is dropped: it misses messages, and
+// must disconnect its listeners.
+
 // Node is the part of the local node that a Hub uses. It must be safe for concurrent use.
 type Node interface {
 	ID() string

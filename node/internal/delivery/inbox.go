@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file receives Pub/Sub messages and keyspace events for this node's listeners (subscribers
+// and CLIENT TRACKING clients). Duplicates arise when a sender repeats a batch, and when a shard's
+// new primary resends what its predecessor may not have delivered. A lapse means that this node may
+// have missed messages. Its listeners learn that by being disconnected.
+
 // inbox filters out duplicate messages. The zero value is ready to use, and it is safe for
 // concurrent use.
 type inbox struct {

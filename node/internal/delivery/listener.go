@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// Nodes send Pub/Sub messages and keyspace events only to nodes that may have listeners:
+// subscribers or CLIENT TRACKING clients. This file announces whether this node has any. The epoch
+// of that status rises with each change. Each response counts the lapses, the times that the other
+// node may have failed to deliver to this one.
+
 // linger is how long a node still asks for messages after its last listener has gone, so that clients
 // that subscribe briefly do not each wait for a round of announcements.
 const linger = 5 * time.Second

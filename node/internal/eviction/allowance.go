@@ -5,7 +5,8 @@ import "sync/atomic"
 // firstWait is for how many rounds writes wait before the allowance first rises.
 const firstWait = 4
 
-// An allowance is how far a node may exceed its limit before writes wait. It is usually zero.
+// An allowance is how far a node may exceed maxmemory before writes wait for eviction, which runs
+// in rounds (coordinator.go). It is usually zero.
 //
 // A lowered limit or a huge value can leave work for thousands of rounds, which must not block all
 // clients. After some rounds, the allowance therefore rises to the excess. It then falls by half of

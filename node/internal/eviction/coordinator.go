@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file keeps a node within maxmemory when its shards share that limit. The node also stores
+// replicas of shards that other nodes lead, but only a primary can evict keys. The node therefore
+// works in rounds: it asks the primaries for samples of their keys (a survey), and orders those
+// with the best candidates to shrink. Writes wait while the node exceeds its limit by more than an
+// allowance (allowance.go).
+
 // A Coordinator evicts keys for a node. It is safe for concurrent use.
 type Coordinator struct {
 	*Gauge

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file implements the requests that a node sends to the primaries of its shards to stay within
+// maxmemory, because only a primary can evict keys. Each round of eviction first asks for surveys
+// (samples of evictable keys), and then sends orders (sizes to shrink to). Writes may be waiting,
+// so a round continues without a slow shard, and the others free the memory.
+
 const (
 	// replyWait is how long a round waits for a shard before it continues with the others.
 	replyWait = 500 * time.Millisecond

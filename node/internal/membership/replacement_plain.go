@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// In plain (non-cluster) mode, a member that has lost its disk may restart as an empty, independent
+// server, and accept writes that the other nodes never see. To prevent that, they probe the address
+// of each missing member, and a new server there joins them as if it had received REPLICAOF. The
+// probe goes to the client port, because such a server has no peer port.
+
 // CallsCome is how long a new plain-mode server that peers can reach holds back its clients to wait
 // for a probe. It is longer than a member needs to notice that the machine is back.
 const CallsCome = callsCome

@@ -32,7 +32,8 @@ func NewMoves(n core.MapWriter, leaders *core.Leaders, steps *ActiveSteps) Moves
 
 // Migrations (slots.Move) are stored in the slot map. The leader of each source shard moves its
 // slots in steps, alternating between migrations. A migration therefore survives the failure of any
-// node and needs no coordinator.
+// node and needs no coordinator. A ticket identifies one attempt to import slots into the target
+// shard.
 
 const (
 	tendFor     = 30 * time.Second // Timeout for reconciling a shard against one map.

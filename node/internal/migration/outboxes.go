@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file keeps slot migration from losing events of change capture (CHANGES). A shard queues the
+// changes of each operation as an item in an outbox, until the capture's Redis stream has them.
+// Outboxes do not migrate with the slots, so they would be deleted with an emptied shard.
+
 // drainTimeout is how long a step waits for captured changes to be delivered.
 const drainTimeout = time.Second
 

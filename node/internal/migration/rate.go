@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// This file computes the speed that is reported for a slot migration, as an exponentially weighted
+// average. A migration moves its slots in steps. Each step sends their keys in chunks, and then
+// hands the slots over to the target shard.
+
 // The rate covers several steps, because a shard pauses between them for the handover, and for
 // deleting the moved keys.
 const (

@@ -4,6 +4,9 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file tells whether the cluster counts as down for cluster-require-full-coverage, which makes
+// commands fail with CLUSTERDOWN while any hash slot is unavailable.
+
 // coverage caches whether a slot map covers all slots. Commands need the result often, and maps
 // rarely change.
 type coverage struct {

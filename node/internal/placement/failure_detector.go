@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// FailureDetector runs on the control leader. It marks unresponsive nodes as failed and assigns new
+// FailureDetector runs on the control leader, the leader of the Raft group that stores the
+// cluster's nodes and shards (the slot map). It marks unresponsive nodes as failed and assigns new
 // replicas to shards that lack one.
 type FailureDetector struct {
 	n         core.MapWriter

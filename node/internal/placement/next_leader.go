@@ -8,6 +8,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// This file lets a requested failover target a learner. In plain (non-cluster) mode, every node has
+// a replica of the first shard, but at most five vote, and only a voter can become the leader. The
+// leader therefore records the target, so that Placement.ReconcileVoters promotes it. A repeated
+// request then transfers the leadership.
+
 // successor is the designated next leader. It is safe for concurrent use.
 type successor struct {
 	mu    sync.Mutex

@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file supplies the replication offsets that commands such as CLUSTER SHARDS report, which are
+// Raft log indexes, and the connections that CLUSTER LINKS lists.
+
 // positionsWithin is the timeout of position requests.
 const positionsWithin = 100 * time.Millisecond
 

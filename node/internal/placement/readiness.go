@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file decides whether a node's replicas are up to date, for the HTTP probe /ready and for the
+// status field cluster_complete. They tell an operator when a node has recovered from a restart.
+
 // CheckReady returns nil if all replicas of this node have caught up with their primaries and have
 // built their indexes. It asks the primaries.
 func (p *Placement) CheckReady(ctx context.Context) error {

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A witness is a Raft voter that stores the log but keeps no data in memory, so it cannot take the
+// snapshots that log compaction needs. This file implements both sides of the requests with which
+// it downloads them from a data node instead. store/witness_snapshot.go decides when.
+
 // partRequest requests snapshot data from an offset.
 type partRequest struct {
 	ID     string `json:"id"`

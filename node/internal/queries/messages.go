@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file defines the wire format of search commands such as FT.SEARCH. The client's node sends a
+// question to each shard's primary, and merges the answers. An answer lists the hash slots that it
+// covers, because a concurrent slot migration could otherwise omit or duplicate keys unnoticed.
+
 var errMalformed = errors.New("malformed search message")
 
 // A Kind is what a shard is asked to do. The values are part of the wire format.

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file finds the index definition and the shards for a search command (FT.*). Every shard
+// indexes its own keys, so the client's node asks all of them. It caches the parsed definitions
+// from the catalog, whose authoritative copy is called the master. Requests carry a definition's
+// fingerprint, so that a shard can detect an outdated one.
+
 // Catalog is the replicated store of definitions. Package captures implements and documents it.
 type Catalog interface {
 	Master(context.Context) (_ catalog.Catalog, refusal string, _ error)

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file implements the commands that read a search index, such as FT.SEARCH, at the client's
+// node. Each asks all shards and merges their partial results. If scores depend on statistics of
+// the whole index, an earlier round adds those up. Queries.do makes another attempt after a
+// transient failure, for example if slots have migrated or the index definition has changed.
+
 // A Result is the outcome of a query.
 type Result struct {
 	*request.Request

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file checks that a backup fits into memory before an atomic restore deletes the old data. At
+// that point, each shard has staged its part of the backup on disk, and reports the memory that it
+// will need. The Redis streams of change captures (CHANGES) also take memory, and are trimmed if
+// necessary.
+
 // A server accepts the write that takes it over maxmemory, so the backup of a full database can
 // exceed that limit. A restore therefore allows some excess.
 const (

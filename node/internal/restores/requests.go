@@ -16,6 +16,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file carries the steps of a backup restore (STAGE) from the client's node to a shard's
+// primary, which commits them. Staging stores the new data on disk while clients still use the old
+// data, and switching replaces the old data atomically. Merging serves non-atomic restores: it adds
+// the backup's internal metadata, which is hidden from ordinary commands.
+
 // request asks a primary to run a step, and then for the status of a restore.
 type request struct {
 	id   uint64

@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file implements the steps of STAGE, which replaces all data with a backup, in all shards or
+// in none. The client sends each shard a stream of records, which its replicas store on disk
+// (stage) while the old data stays in use. The commit deletes the old data under a lock on all
+// keys, and each shard then loads its stream. fsm/staging.go explains the protocol.
+
 // Restores is a node's part in atomic restores. The text of each error is a reply for the client, and every
 // method may be repeated. It is safe for concurrent use.
 type Restores struct {

@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file checks whether clients can use this node, for the HTTP probe /health and for other
+// regions that connect to it. A node may accept connections although it reaches no primary.
+
 var errNoPrimary = errors.New("this node cannot reach the primary of any shard")
 
 // CheckServes returns nil if this node can serve, forward or redirect the commands of at least one

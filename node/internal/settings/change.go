@@ -18,6 +18,11 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file makes a CONFIG SET take effect on all nodes. The nodes first validate the values. The
+// change is then committed as the next revision of the settings in the control group, the Raft
+// group that spans all nodes. A proposal is retried if there is no leader or its response is lost.
+// That is safe because each revision can be created only once.
+
 // CheckSettings asks the other nodes to validate values. It ignores nodes that do not respond.
 func (st *Settings) CheckSettings(ctx context.Context, values map[string][]byte) error {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)

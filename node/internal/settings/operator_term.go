@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file implements the storage for CLIENT OPERATOR-TERM. A management program, such as "quorate
+// manager", declares the term of its own leadership, which is not a Raft term of this server. The
+// server rejects changes with a lower term, so a deposed manager cannot undo its successor's work.
+
 // OperatorTerms stores the fencing terms of programs that operate this server in the control group.
 // See slots.StaleTermError.
 type OperatorTerms struct {

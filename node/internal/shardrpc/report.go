@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file sends another node the result of a request that had to wait, such as a blocked command
+// or a key lock. That node is waiting for the result, so a failed send is retried.
+
 // Node is the interface through which Report uses the local node.
 type Node interface {
 	Map() *slots.Map
