@@ -14,6 +14,12 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file implements the commands that manage change capture (docs/changes.md). A capture records
+// every change to the keys with given prefixes in a stream, which clients read with the ordinary
+// stream commands. The stream's key is the capture's name. The handlers here parse arguments and
+// check the feature level, which shows whether all nodes and regions support captures.
+// node.Captures does the rest.
+
 // changesCommands implements CHANGES. It is not a data command, because it involves all shards.
 type changesCommands struct{ a *Admin }
 

@@ -16,6 +16,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file lets Redis Sentinel clients find the primary without a separate Sentinel process. A
+// node in plain (non-cluster) mode answers Sentinel commands itself, on the port of its HTTP
+// endpoints (Pages). The first bytes of each accepted connection (a link) show which of the two
+// protocols the client uses.
+
 // sentinelPort passes the RESP connections of the HTTP port to the node's embedded Sentinel.
 type sentinelPort struct {
 	servers [2]*transport.Server // Without TLS, and with TLS.

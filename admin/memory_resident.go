@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/vector"
 )
 
+// This file computes the resident.* fields of MEMORY STATS, which show an operator why the process
+// uses more memory than its data. Slabs hold keys and small values outside the Go heap, and holes
+// are unused space between allocations. keyspace.Aside is a shard's hidden metadata database.
+
 // A residentPart is one line in the account of the process's resident memory.
 type residentPart struct {
 	name  string

@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file connects the search commands of package searchapi to this node. With multi-region
+// replication, a secondary region forwards writes to the primary region, but answers queries from
+// its own indexes. A query must therefore wait until those writes have been replicated back, or a
+// client could miss its own write.
+
 // searchCommands returns the FT.* commands.
 func searchCommands(a *Admin) []*transport.Command {
 	oldRegion := func() bool { return a.Regions != nil && a.Regions.AnyLacks(rules.Search) }

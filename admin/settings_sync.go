@@ -16,6 +16,11 @@ import (
 	"github.com/quorate/quorate/store/checksum"
 )
 
+// This file is the receiving side of a CONFIG SET that applies to all nodes. The control group,
+// which is the Raft group for cluster metadata, stores such settings in numbered revisions. They
+// override a node's configuration file. A probe is a slow test of a new value before it is
+// accepted, such as a trial write to the location of the log archive.
+
 // Directives that need special handling.
 const (
 	masterAuth  = "masterauth"

@@ -15,6 +15,10 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file lets a client replace all data with a backup atomically. The client first stages the
+// backup: it uploads each shard's part, which the replicas keep on disk beside the live data.
+// COMMIT then switches all shards to the staged data, so an interrupted upload changes no keys.
+
 // stageCommands implements STAGE, the protocol of "quorate restore". See package internal/staging.
 type stageCommands struct{ a *Admin }
 

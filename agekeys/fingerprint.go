@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// This file gives a short name to a set of recipients, the public keys to which age encrypts a
+// file. The log archive includes it in file names, which then show when the keys have changed.
+
 // Fingerprint returns eight hexadecimal digits that identify the set of recipients which the texts
 // name, as for Recipients. It returns "" for no texts.
 func Fingerprint(texts ...string) (string, error) {

@@ -13,6 +13,9 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
+// This file reads the keys with which backups and log archives are encrypted in the age format. In
+// age's terms, a recipient is a public key, and an identity is a private key.
+
 // maxKeyFileSize is the size limit of a key file, in bytes.
 const maxKeyFileSize = 1 << 20
 

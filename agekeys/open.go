@@ -9,6 +9,9 @@ import (
 	"filippo.io/age"
 )
 
+// This file recognizes and decrypts the files of encrypted backups and log archives. They use the
+// age format, in which a private key is called an identity.
+
 // Header is the first line of a binary age file. ASCII-armored files (--armor) start differently.
 const Header = "age-encryption.org/v1\n"
 

@@ -8,6 +8,9 @@ import (
 	"strings"
 )
 
+// This file translates tls-protocols, tls-ciphers and tls-ciphersuites for crypto/tls. Redis uses
+// OpenSSL, so existing configuration files contain OpenSSL's names and cipher strings.
+
 // named pairs a TLS version or cipher suite with its name in OpenSSL, which Redis's directives use.
 type named struct {
 	name string

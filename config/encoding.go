@@ -1,6 +1,8 @@
 package config
 
-// EncodingLimits returns the size thresholds that are part of the replicated state, by directive.
+// EncodingLimits returns, by directive, the thresholds that decide how values are encoded and how
+// large they may grow. They affect the results of commands, so they are part of the replicated
+// state: all replicas must change them at the same log entry.
 func (s *Settings) EncodingLimits() map[string]int {
 	return map[string]int{
 		"hash-max-listpack-entries": int(s.HashMaxListpackEntries), "hash-max-listpack-value": int(s.HashMaxListpackValue),

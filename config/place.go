@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// This file connects the configuration to facts that are known only at run time: the line that set
+// a directive, for log messages; the data directory that the server chose at startup (its "place");
+// and the server from which it currently replicates.
+
 // LineOf returns the number of the last line of the configuration file that sets the directive, or
 // 0 if the file itself doesn't decide its value. An unknown name panics.
 func (c *Config) LineOf(name string) int {

@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file validates and stores a Sentinel's options for one master, which is Redis Sentinel's
+// term for a monitored server. The options come from sentinel.conf or from SENTINEL SET.
+
 // ErrSentinelOption is returned for an unknown option of a master.
 var ErrSentinelOption = errors.New("unknown option")
 

@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// This file parses and formats three Redis directives that need value types of their own. A value
+// type's set parses the arguments, get returns the text for CONFIG GET, and lines returns the lines
+// for CONFIG REWRITE.
+
 // oomMode returns the value type of oom-score-adj. Like Redis, it reports "relative" as "yes".
 func oomMode(at func(*Settings) *string) value {
 	parse := enumParser("no", "yes", "relative", "absolute")

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// This file helps an administrator find out why an LDAP login fails. It reports each step of a
+// trial login, from reaching a server to mapping the user's groups to roles.
+
 // Result is the outcome of one step of Directory.Test.
 type Result struct {
 	Step    Step

@@ -5,6 +5,10 @@ import (
 	"strconv"
 )
 
+// This file finds the boundaries of encoded RESP replies without decoding their values. The replies
+// to a batch of commands share one buffer, so code that checks, replaces or merges single replies
+// must first find where each one ends.
+
 // HeadLen returns the length of the first line of a reply.
 func HeadLen(b []byte) int { return bytes.IndexByte(b, '\n') + 1 }
 
@@ -72,7 +76,8 @@ func shortBulkLen(b []byte) int {
 	return 0
 }
 
-// Split returns the replies in b, which refer to it. An incomplete rest is returned as one more.
+// Split returns the replies in b as subslices of b. An incomplete reply at the end becomes the last
+// element.
 func Split(b []byte) (replies [][]byte) {
 	for len(b) > 0 {
 		n := Len(b)

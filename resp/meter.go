@@ -2,6 +2,11 @@ package resp
 
 import "github.com/quorate/quorate/internal/knob"
 
+// This file keeps large replies from exhausting the server's memory. A Writer buffers a client's
+// replies and charges them to a Meter, and a reply that does not fit is replaced with an error. If
+// part of a request runs separately, for example in another shard, it writes to a derived Writer
+// that shares the same Meter.
+
 // A Meter limits the memory of one client's replies. It is safe for concurrent use.
 type Meter interface {
 	// Take charges a reply of n bytes, or returns false if the reply must be dropped.

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/command"
 )
 
+// This file keeps change capture from bypassing ACLs. A capture copies the changes of all keys with
+// given prefixes into a stream, so a user who reads that stream must be allowed to read those keys
+// too. As in Redis, a selector is one of a user's independent sets of permissions.
+
 // LimitsReads reports whether any selector is unable to read all keys.
 func (r *Rules) LimitsReads() bool {
 	return !r.root.readsAll() || slices.ContainsFunc(r.others, func(s *selector) bool { return !s.readsAll() })

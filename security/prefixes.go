@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/command"
 )
 
+// This file checks ACLs for commands that reach keys without naming them, such as a query of a
+// search index over key prefixes. The user needs access to every key that could have such a prefix.
+// As in Redis, a selector is one of a user's independent sets of permissions.
+
 // CoversPrefixes reports whether one selector allows a command, and may read every key with one of the
 // prefixes. If writes is set, it must also be allowed to write them.
 func (r *Rules) CoversPrefixes(spec *command.Spec, args [][]byte, db int, prefixes []string, writes bool) bool {

@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
+// This file connects the directive appendonly to package aof. Durability comes from the Raft log.
+// The append-only files are an additional copy of the data in a format that Redis can load: a base
+// file with all shards, followed by the later writes.
+
 // appendOnlyDir returns the location of the append-only files.
 func appendOnlyDir(s *config.Settings) aof.Dir {
 	return aof.Dir{Path: s.Path(s.AppendDirName), Name: s.AppendName()}

@@ -28,6 +28,11 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// This file connects a node to the log archive, which makes point-in-time restores possible. Each
+// shard's primary copies base snapshots and committed Raft entries to a directory or to remote
+// storage (a "place"). Package keep does the copying. The code here opens and tests the configured
+// location, and gives that package access to the node's shards.
+
 // archiveDirectives lists the directives that configure the log archive.
 var archiveDirectives = []string{"quorate-archive", "quorate-archive-recipient", "quorate-archive-keep"}
 

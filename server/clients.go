@@ -18,6 +18,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file supplies what package transport needs to serve Redis clients: routing, buffer limits,
+// RDB streams and the node's status. That package is below node and admin in the import order, so
+// it reaches them through the callbacks and adapters here. transport.Options documents them. A
+// Group executes commands, usually on one shard.
+
 // clientOptions connects the client-facing transport server to the other components.
 func (s *server) clientOptions() transport.Options {
 	cfg, adm, n := s.cfg, s.adm, s.node

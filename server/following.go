@@ -19,6 +19,10 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file connects REPLICAOF to the node. If the target is a Redis or Valkey server, this server
+// "follows" it: package follow applies its replication stream. If the target is a Quorate server,
+// this node asks to join it as a Raft member instead.
+
 // replTimeout is how long an external primary may be silent before the link counts as broken. It is
 // the default of Redis's repl-timeout.
 const replTimeout = time.Minute

@@ -5,6 +5,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file connects Pub/Sub across the nodes of a server in plain (non-cluster) mode, where a
+// subscriber may use any node. The type messages is the outgoing side. The methods of listener are
+// the incoming side: they pass messages and keyspace events to this node's clients. They do nothing
+// until the client server exists, because it is created after the node.
+
 // delivery returns the component that sends Pub/Sub messages to other nodes, or nil in cluster
 // mode.
 func (s *server) delivery() transport.Delivery {

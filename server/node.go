@@ -23,6 +23,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file configures the node, the component that hosts this process's Raft groups. Directives
+// that CONFIG SET can change are mostly passed as functions, so that the node sees their current
+// values. The options also decide how a new node starts: alone with the data of existing Redis
+// files (its seed), as a replica of another server, or as one of several nodes.
+
 // nodeOptions turns the configuration into a node's options.
 func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running *fsm.Running, set *security.Commands, names command.Names, notSaved func() bool, log hclog.Logger) (node.Options, error) {
 	s := cfg.Current()

@@ -18,6 +18,10 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file connects the server to multi-region replication (docs/regions.md). Each region is a
+// separate server with its own Raft groups, and the regions exchange writes and Pub/Sub messages
+// asynchronously. regions.Server and regions.Clients document the methods of the two adapters.
+
 // region adapts a node to the interface that package regions needs for multi-region replication.
 type region struct {
 	n      *node.Node

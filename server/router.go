@@ -9,6 +9,12 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file decides where a client's command runs. In cluster mode, that is the local replica of
+// the shard for the key's hash slot, or else the client is redirected. In plain mode, clients see a
+// single server, so the Forwarder sends commands to the primaries on their behalf. With several
+// regions, commands first pass through package regions. Each of these destinations is a
+// transport.Group. transport.Router and transport.Parts document the methods.
+
 // router adapts a node to transport.Router, with which client sessions find the shard for a slot.
 type router struct {
 	n       *node.Node

@@ -9,14 +9,16 @@ import (
 	"github.com/quorate/quorate/internal/headroom"
 )
 
-// sizing updates the limits that depend on both the configuration and the process's memory limit.
+// sizing updates the limits that depend on both the configuration and the process's memory limit,
+// such as those of client buffers and scripts. Either can change while the server runs.
 type sizing struct {
 	cfg     *config.Config
 	updates []func()
 }
 
 // follow calls set now, and whenever the memory limit or one of the directives changes. capacity is
-// that of headroom.Capacity. All calls of follow must precede watch.
+// how many bytes the process could allocate if it had just started. All calls of follow must
+// precede watch.
 func (z *sizing) follow(set func(s *config.Settings, capacity int64), directives ...string) {
 	var mu sync.Mutex
 	update := func() {

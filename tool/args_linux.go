@@ -7,8 +7,8 @@ import (
 	"unsafe"
 )
 
-// hide overwrites command-line arguments, so that ps and /proc no longer show them. The texts must
-// be substrings of os.Args. Copies are ignored, as are all errors.
+// hide overwrites command-line arguments that contain passwords, so that ps and /proc no longer
+// show them. The texts must be substrings of os.Args. Copies are ignored, as are all errors.
 func hide(texts []string) {
 	// The strings in os.Args point into the memory that /proc/PID/cmdline shows. Other strings may
 	// be read-only, so each text is checked against arg_start and arg_end.

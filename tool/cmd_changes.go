@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/tool/internal/changes"
 )
 
+// This file defines the command-line consumer for change capture. A capture, which CHANGES CREATE
+// sets up, is a stream in which the server records every change to the matching keys.
+
 // changesCommand is "quorate changes".
 func changesCommand() *cobra.Command {
 	return leaf(printChanges, &cobra.Command{

@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/tool/operate"
 )
 
+// This file defines "quorate cluster recover". An operator needs it when a shard has permanently
+// lost the majority of its replicas, and so cannot elect a primary. It restarts the shard from its
+// newest surviving replica. That can lose acknowledged writes, so it asks for confirmation.
+
 func clusterRecover(c *call) action {
 	f := newClusterFlags(c)
 	all := f.Bool("all", false, "Recover all shards that have lost their majority")

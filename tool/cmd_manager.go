@@ -22,6 +22,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file starts the manager, the daemon that runs database servers on one machine. The managers
+// of several machines form a cluster, which places, monitors and repairs the databases.
+
 // runManager defines the options of "quorate manager", and returns the action that runs a manager.
 func runManager(f *call) action {
 	dir := managerDirFlag(f)

@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// This file follows the work of the manager, the daemon that hosts databases, through its REST API.
+// An action is an operation that takes time, such as removing a machine. A job is an action that
+// runs as a separate process, such as a backup.
+
 // managerAction implements "quorate manager action", which lists, starts and cancels the manager's
 // long-running operations, and prints their logs.
 func managerAction(c *call) action {

@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file implements "quorate manager authority", which shows or replaces the certificate
+// authority (CA) of a cluster of managers, for example after its key has leaked. A replacement has
+// two steps, so that clients can get the new CA in between: "replace" creates a CA that is trusted
+// alongside the old one, and "retire" switches to it.
+
 func managerAuthority(c *call) action {
 	f := newManagerFlags(c)
 	f.addWaitFlag()

@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file contains the login and output code that the subcommands of "quorate manager" share, and
+// the subcommands status, create, join and machine. A manager is the daemon that runs database
+// servers on one machine. "Cluster" here means the managers of several machines, not a database in
+// cluster mode.
+
 // managerFlags holds the options shared by the "quorate manager" commands that call the REST API.
 type managerFlags struct {
 	*call

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file implements the subcommands of "quorate manager database" that list, create, change,
+// upgrade, back up and delete databases, and rotate their passwords. A database here is a whole
+// Quorate server, which the manager daemons run on their machines. The subcommands share one set of
+// options, and send requests to a manager's REST API.
+
 // databaseFlags adds the options for a database's settings. Parsing them fills the returned map
 // with API fields.
 func databaseFlags(f *call) map[string]any {

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file prints four logs from the REST API of the manager, the daemon that hosts databases.
+// "quorate manager log" shows the cluster's events. The subcommands slow, log and acl-log of
+// "quorate manager database" show a database's slow commands, the logs of its servers, and its
+// failed logins and denied commands.
+
 func managerLog(c *call) action {
 	f := newManagerFlags(c)
 	last := f.Int("last", 50, "Show at most this `number` of events")

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file shows and changes the regions of a managed database: separate servers that replicate
+// the same data asynchronously. The "home" of a key is its primary region, which executes its
+// writes. The action home changes that region without losing writes, whereas promote fails over
+// when it is unreachable. A new region needs the shared region secret to join.
+
 // regionActions maps each action of "quorate manager database regions" to the API field for its
 // argument, or to "" if it takes none.
 var regionActions = map[string]string{"secret": "", "promote": "", "leave": "", "home": "region", "unhome": "pattern", "remove": "region", "join": "address"}

@@ -11,6 +11,12 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file implements the subcommands user, role and acl of "quorate manager", which control
+// access to a cluster of managers and to the databases that it hosts. A user has roles. A role
+// grants a level of management permissions, and access to databases through ACLs, which are named
+// sets of Redis ACL rules. Client.Keep creates such an object if the ID is 0, and otherwise updates
+// it.
+
 // refused is like failed, for the commands that manage users, roles and ACLs. For validation errors
 // it omits the advice, which is written for database commands.
 func (f *managerFlags) refused(err error) error {

@@ -5,6 +5,8 @@ import (
 	"io"
 )
 
+// managerUnlock implements "quorate manager unlock". The manager, the daemon that hosts databases,
+// locks an account after repeated wrong passwords. This command lets its user log in again.
 func managerUnlock(c *call) action {
 	f := newManagerFlags(c)
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {

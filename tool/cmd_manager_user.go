@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file implements "quorate manager client-user". A client user, or account, exists in only one
+// managed database, so an application's password works nowhere else. It can have a second password
+// during a rotation. Users of the whole cluster are in cmd_manager_roles.go.
+
 func managerUser(c *call) action {
 	f := newManagerFlags(c)
 	acl := f.String("acl", "", "Give the user the ACL with this `name`. By default, the user has the same access to data as the user \"default\"")

@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/manager/rladmin"
 )
 
+// This file starts the replacement for rladmin, the administration tool of Redis Enterprise. It
+// runs that tool's commands through the REST API of the manager, the daemon that hosts databases.
+
 // runRLAdmin is what the program does under the name rladmin. That tool has no connection options,
 // so the environment says which manager to use.
 func runRLAdmin(ctx context.Context, args []string, out, _ io.Writer) error {

@@ -15,6 +15,10 @@ import (
 	"github.com/quorate/quorate/internal/report"
 )
 
+// This file contains the helpers that build the program's tree of cobra commands. They give all
+// subcommands the same argument checks and usage errors, and avoid printing an argument that may be
+// a password.
+
 // A setup defines a command's options and returns the action that uses their values. It runs
 // whenever the tree is built, so it must have no other effect.
 type setup func(*call) action

@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
+// This file parses the retention period of "quorate backup --keep": the age beyond which the
+// backups of a series are deleted, once a newer good one exists.
+
 // age is a duration on the command line: a whole number and a unit. The unit "m" means minutes.
 type age time.Duration
 

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file chooses the format of the RDB files and DUMP payloads that Redis or Valkey may have to
+// read. The choice matters for hashes with expiring fields: Redis 7.4 and Valkey 9.0 encode them in
+// incompatible ways, and Redis 7.0 does not support them.
+
 // Form returns the RDB encoding that quorate-rdb-format selects for hashes with expiring fields.
 // named is true if the operator explicitly chose a format that supports such fields.
 func Form(s *config.Settings) (form rdb.Form, named bool) {

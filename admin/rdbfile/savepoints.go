@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file implements Redis's directive "save SECONDS CHANGES". Each such pair is a save point:
+// the node writes its RDB file once that much time has passed, and that many changes were made,
+// since the last save. The changes of all shard replicas on this node count together. After a slow
+// save, the next one is delayed, so that a large server does not save continuously.
+
 // counts holds each local replica's number of changes since the process started.
 type counts map[*fsm.Stats]int64
 

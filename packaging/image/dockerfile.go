@@ -11,6 +11,9 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 )
 
+// This file reads the image's settings and files from the project's Dockerfile. This program builds
+// the image without a container engine, and thus shares one definition with "docker build".
+
 // description is the parsed final stage of a Dockerfile.
 type description struct {
 	config v1.Config

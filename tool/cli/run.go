@@ -16,6 +16,9 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file runs the commands of "quorate cli", the built-in replacement for redis-cli. Its output
+// and error texts follow redis-cli, so that existing scripts keep working.
+
 // Options select the server and the output format.
 type Options struct {
 	Host   string

@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file implements "quorate cluster move". A move is a migration of hash slots and their keys
+// to another shard. The cluster performs it, and this client only starts, controls and polls it. A
+// slot counts as being on the node that is the preferred leader of its shard.
+
 // MoveOptions configure a slot migration.
 type MoveOptions struct {
 	Rate   int64 // Bytes per second for each source shard. 0 means no limit; negative keeps it.

@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file implements the subcommands add, remove, drain, replace and status of "quorate cluster".
+// The cluster moves the replicas itself, so a subcommand requests a change and then polls until it
+// is complete. A state is "confirmed" if a majority has verified that it is the newest. Group 0 is
+// the control group, which stores the slot map. Every other Raft group is a shard.
+
 // pollEvery is the interval for polling the cluster's state.
 const pollEvery = 300 * time.Millisecond
 

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// directives translates the options of FT.CONFIG.
+// directives maps the options of FT.CONFIG, the configuration command of Redis's search module, to
+// the server's directives. FT.CONFIG and CONFIG thus read and change the same settings.
 var directives = map[string]string{
 	"CURSOR_MAX_IDLE":     "search-cursor-max-idle",
 	"DEFAULT_DIALECT":     "search-default-dialect",

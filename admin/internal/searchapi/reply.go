@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/fsm/search/expr"
 )
 
+// This file encodes the replies of the search commands (FT.*). A handler can build a reply as
+// nested Go values, which are then written in the client's protocol, RESP2 or RESP3. A call is one
+// running command, together with its client's session.
+
 // pairs and fields alternate between names and values, and are written as maps.
 type (
 	pairs  []any

@@ -6,6 +6,10 @@ import (
 	"slices"
 )
 
+// This file implements FT.SYNUPDATE and FT.SYNDUMP, which extend and list the synonym groups of a
+// search index: sets of words that match each other in queries. The groups are part of the index's
+// definition, which is replicated to every shard in the catalog.
+
 // maxGroupBytes and maxSynonyms apply to one FT.SYNUPDATE. The catalog limits the total.
 const maxGroupBytes, maxSynonyms = 128, 10_000
 

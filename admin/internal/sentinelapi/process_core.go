@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file reports the events of a standalone Sentinel (Process), such as a change of primary.
+// Clients and operators expect them where Redis Sentinel sends them: in the log, on Pub/Sub
+// channels, and as calls of the scripts in sentinel.conf. A "loud" event is logged as a warning,
+// and also runs the notification script.
+
 // processCore is what a Process shares with its monitored servers: the configuration and the
 // destinations of events. It is safe for concurrent use.
 type processCore struct {

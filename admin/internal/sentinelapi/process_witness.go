@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
+// This file connects a standalone Sentinel (Process) to a server that it monitors. Quorate elects
+// primaries with Raft, so the Sentinel takes part in failovers by joining the server as a witness:
+// a node that votes but serves no data. Joining is retried, because the Sentinel may start while
+// the server is unreachable. The embedded service turns what the witness sees into Sentinel events.
+
 // watched is one server that a Process monitors. It owns the witness that joins this server.
 type watched struct {
 	service

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file builds the command tables for Sentinel clients. A Sentinel serves no keys, so it offers
+// only its own commands and a selection of the ordinary server's connection commands.
+
 // embeddedSessionCommands are the connection commands on a data node's Sentinel port.
 var embeddedSessionCommands = []string{"AUTH", "CLIENT", "COMMAND", "HELLO", "PING", "PSUBSCRIBE", "PUNSUBSCRIBE", "QUIT", "SUBSCRIBE", "UNSUBSCRIBE"}
 

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/respclient"
 )
 
+// This file converts the entries of a capture, a stream in which the server records changes to
+// keys, into the JSON that "quorate changes" prints. Left counts the remaining entries of the same
+// operation, and Form is the encoding of the value. docs/changes.md describes all fields.
+
 // An entry is one line of output. JSON strings cannot hold arbitrary bytes, so a binary key or
 // value gets a field of its own, which a consumer cannot mistake for the text.
 type entry struct {

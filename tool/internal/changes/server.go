@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/tool/internal/nodes"
 )
 
+// This file keeps "quorate changes", which prints a stream of changes to keys, running through
+// failovers, restarts and slot migrations. These cause lost connections, redirects and temporary
+// errors. The tool only reads, so it can safely repeat any command.
+
 const (
 	requestTimeout = 8 * time.Second // CHANGES waits about five seconds for an unavailable shard.
 	retryDelay     = 100 * time.Millisecond

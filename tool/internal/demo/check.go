@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// This file is the last step of "quorate demo", which kills the primary of three nodes while
+// clients write. It verifies that every node still returns every acknowledged write.
+
 const (
 	// batchSize is the number of keys in one read.
 	batchSize = 2000

@@ -19,6 +19,9 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file controls the three local server processes of "quorate demo", which kills and restarts
+// the primary under load to show that a failover loses no acknowledged write.
+
 // The roles of a node, as the display shows them.
 const (
 	rolePrimary  = "primary"

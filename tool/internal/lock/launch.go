@@ -12,6 +12,10 @@ import (
 	"time"
 )
 
+// This file starts the program that "quorate lock" runs under a lease. The program's parent is the
+// watchdog, a helper process that kills it at the deadline, before the lease can expire, even if
+// "quorate lock" itself is suspended. The watchdog receives the request over a socket.
+
 // A launch asks the watchdog to start the program. It is not passed on the command line, where
 // "pkill -f PROGRAM" would match it.
 type launch struct {

@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/tool/internal/nodes"
 )
 
+// This file acquires, renews and releases the lease of "quorate lock". A lease is a key with one
+// holder, and expires unless it is renewed within its TTL. Each grant has a fencing token, which
+// renewals and the release must present. The deadline is the time by which the user's program must
+// have stopped. Requests are retried because a failover can reject them or lose their replies.
+
 // cleanupTimeout is how long the exit may be delayed to release the lease.
 const cleanupTimeout = 5 * time.Second
 

@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
+// This file is the main sequence of "quorate lock", which runs a program on one machine at a time.
+// The lock is a lease: a key on the server that has one holder, and expires unless it is renewed.
+// It is released only after the program has stopped, so that the next holder cannot overlap with
+// it.
+
 // Options describes a lease and the program to run under it.
 type Options struct {
 	Access    backup.Access

@@ -12,6 +12,12 @@ import (
 	"time"
 )
 
+// This file controls the program that "quorate lock" runs under a lease, with two helper processes.
+// The watchdog starts the program, and kills it and its descendants (the tree) at a deadline that
+// each renewal extends. That works even if this process is suspended. The witness is an idle
+// process in the same process group. If a signal kills it, the whole group has received that
+// signal, so forwarding it within the group would deliver it twice.
+
 // A process is the real program, which runs as a child of the watchdog.
 type process struct {
 	launch   launch
@@ -30,7 +36,8 @@ type process struct {
 	interrupted bool // The whole process group has received SIGINT.
 }
 
-// newProcess starts the watchdog. After the wait for the lease, the executable may be another one.
+// newProcess starts the watchdog. It runs before the wait for the lease, because this program's
+// executable may be replaced during that wait.
 func newProcess(path string, args []string) (*process, error) {
 	self, err := os.Executable()
 	if err = errors.Join(err, adoptOrphans()); err != nil {

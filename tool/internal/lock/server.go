@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/tool/internal/nodes"
 )
 
+// This file carries the LEASE commands with which "quorate lock" holds its lock, and classifies
+// their errors. A failover or a temporary refusal of writes is worth a retry. So is LEASELOST
+// before the user's program has started, because the lease can then be acquired again.
+
 // A server executes commands, and is safe for concurrent use. An error reply is a *backup.Refusal.
 type server interface {
 	// do sends a command once. A timeout of zero means no limit.

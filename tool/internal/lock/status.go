@@ -8,6 +8,10 @@ import (
 	"syscall"
 )
 
+// This file defines the exit status of "quorate lock", which runs a program under a lease. It
+// passes on the program's own status, and uses special ones to tell a calling script that the key
+// was taken, that the lease was lost, or that the program could not start.
+
 // Exit statuses. The first two are from sysexits.h, and the others are those of a shell.
 const (
 	statusTaken       = 75

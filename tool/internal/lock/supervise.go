@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file ensures that the program of "quorate lock" stops before its lease can expire and pass
+// to another holder. Each successful renewal extends the deadline. If renewals fail, the program
+// gets SIGTERM one grace period before the deadline, and SIGKILL at the deadline. A helper process,
+// the watchdog, enforces the same deadline in case this process is suspended.
+
 // killTimeout is how long processes may take to disappear after SIGKILL.
 const killTimeout = 5 * time.Second
 

@@ -9,6 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file finds and signals the processes of the program that "quorate lock" runs, so that they
+// do not keep working after its lease has ended. The program shares the caller's process group, so
+// killing that group would kill the caller too. Its processes are found by ancestry instead.
+
 // scanInterval is the pause between two searches for processes that should be gone.
 const scanInterval = 20 * time.Millisecond
 
@@ -17,7 +21,7 @@ type tree struct {
 	root   int
 	group  int          // The process group in which the program starts.
 	since  time.Time    // When the program starts.
-	spares *atomic.Bool // Processes in other sessions than the calling one are no members.
+	spares *atomic.Bool // If set, processes outside the caller's session are not members.
 }
 
 // A member is a process in a tree.

@@ -7,6 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file is the macOS part of tracking a program's descendants (its tree), which "quorate lock"
+// must kill if it loses the lease under which the program runs.
+
 // adoptOrphans does nothing, because macOS gives all orphans to process 1.
 func adoptOrphans() error { return nil }
 

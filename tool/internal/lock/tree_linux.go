@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file is the Linux part of tracking a program's descendants (its tree), which "quorate lock"
+// must kill if it loses the lease under which the program runs.
+
 // adoptOrphans keeps the descendants of this process in its tree when their parents exit.
 func adoptOrphans() error {
 	if self, err := procfs.Self(); err != nil || self.PID != os.Getpid() {

@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/tool/internal/nodes"
 )
 
+// This file makes "quorate lock" wait in the server's queue for a lease, an expiring lock that
+// another client holds. A lease that is granted to a dead waiter blocks everyone for a whole TTL.
+// The waiter therefore sends short waits, and keeps its position with the option RESUME. If the
+// server does not support that option, it sends one long wait.
+
 // A waitResult is the outcome of one blocking LEASE ACQUIRE.
 type waitResult struct {
 	token string // Empty unless the lease was granted.
