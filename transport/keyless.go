@@ -138,9 +138,9 @@ func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, wal
 func (s *Session) askEachPart(led []Part, node *Node, args [][]byte) (replies [][]byte) {
 	for i, g := range led {
 		reply, err := s.runOnPart(g, node, args)
-		if i > 0 && node.Spec.Flags.Has(command.Write) && (err != nil || bytes.HasPrefix(reply, []byte("-TRYAGAIN"))) {
+		if i > 0 && node.Spec.Flags.Has(command.Write) && (err != nil || bytes.HasPrefix(reply, []byte("-"))) {
 			// The shard's own error would claim that nothing was executed.
-			s.Error("UNCERTAIN the command was executed on some shards of this node, but another is unavailable: repeat it")
+			s.Error("UNCERTAIN the command was executed on some shards of this node, but another is unavailable or has refused it: repeat it")
 			return nil
 		}
 		reply, ok := s.partReply(reply, err)

@@ -22,6 +22,7 @@ func (g *refusingGroup) Do(*fsm.Unit) error { return g.err }
 func TestPartialFlushIsUncertain(t *testing.T) {
 	working, deposed := newFakeGroup(fsm.Options{}), &refusingGroup{err: store.ErrNotLeader}
 	busy := &scripted{answer: func(_ *fsm.Op, w *resp.Writer) { w.Error("TRYAGAIN later") }}
+	alone := &scripted{answer: func(_ *fsm.Op, w *resp.Writer) { w.Error("NOREPLICAS too few") }}
 	for _, tc := range []struct {
 		groups        []Group
 		command, want string
@@ -30,6 +31,8 @@ func TestPartialFlushIsUncertain(t *testing.T) {
 		{[]Group{working, deposed}, "flushall", "-UNCERTAIN"},
 		{[]Group{working, &refusingGroup{err: store.ErrOverloaded}}, "flushdb", "-UNCERTAIN"},
 		{[]Group{working, busy}, "flushall", "-UNCERTAIN"},
+		{[]Group{working, alone}, "flushall", "-UNCERTAIN"},
+		{[]Group{alone, working}, "flushall", "-NOREPLICAS"},
 		{[]Group{working, deposed}, "flushall wrongly", "-ERR"},
 		{[]Group{working, deposed}, "dbsize", "-CLUSTERDOWN"},
 	} {
