@@ -23,6 +23,9 @@ import (
 // errNoMemory is the reply to a command for which the process lacks memory.
 const errNoMemory = "OOM the process has no memory left for this command, nothing was executed"
 
+// errScriptNoMemory is that reply for a command of a script that has already written.
+const errScriptNoMemory = "OOM the process has no memory left for this command, the script's earlier writes remain"
+
 // errTxNoMemory is that reply for a transaction.
 const errTxNoMemory = "EXECABORT Transaction discarded because of: " + errNoMemory
 

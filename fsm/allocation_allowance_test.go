@@ -28,6 +28,25 @@ func TestAllowanceSeesEarlierCommands(t *testing.T) {
 	}
 }
 
+// TestScriptRefusalTellsOfWrites checks that the error claims that nothing was executed only if the
+// script has left no write.
+func TestScriptRefusalTellsOfWrites(t *testing.T) {
+	for _, first := range []string{"'INCR'", "'GET'"} {
+		for _, second := range []string{"'SETRANGE', 'a', 9000000, 'x'", "'SUNION', 'set'"} {
+			p := newPair(t, plain)
+			p.level = rules.Newest
+			p.doWords("SADD set " + strings.Repeat("x", 4<<20))
+			script := fmt.Sprintf("redis.call(%s, 'n') redis.call(%s)", first, second)
+			reply := string(p.apply(0, Allowance(1<<20), p.op("EVAL", script, "0")))
+			untouched := p.doWords("EXISTS n") == ":0\r\n"
+			if !strings.HasPrefix(reply, "-OOM") || strings.Contains(reply, "nothing was executed") != untouched {
+				t.Errorf("%s: replied %q; untouched: %v", script, reply, untouched)
+			}
+			p.compare()
+		}
+	}
+}
+
 // TestDemandOfRepeatedCommands checks what a transaction of a hundred equal commands needs, in MiB.
 func TestDemandOfRepeatedCommands(t *testing.T) {
 	p := newPair(t, plain)

@@ -30,7 +30,7 @@ const (
 
 // Call implements script.Host.
 func (h *scriptHost) Call(args [][]byte, proto int, room int64) (reply []byte, refused string) {
-	other := h.cmd == nil
+	other, hadWritten := h.cmd == nil, h.wrote
 	h.left = room
 	if h.sawAccess {
 		reply, refused = h.dispatchAfterAccess(args, proto)
@@ -40,6 +40,9 @@ func (h *scriptHost) Call(args [][]byte, proto int, room int64) (reply []byte, r
 	if h.reply.Full {
 		h.reply.Full, h.reply.Discard = false, false
 		return nil, script.TooLong
+	}
+	if hadWritten {
+		reply, refused = h.afterWrites(reply, refused)
 	}
 	if h.read.nested == nil || refused == script.Abandon {
 		return reply, refused

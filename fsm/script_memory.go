@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/rules"
 )
 
 // Under a memory limit, loaded scripts and libraries count like data. EVAL works without the cache, so
@@ -103,4 +104,17 @@ func (m *Machine) runLibrary(lib *script.Library, how libraryLoad) (failure, ref
 		m.allowance = max(m.allowance-lib.StateBytes(), 1)
 	}
 	return failure, refusal
+}
+
+// afterWrites corrects the result of a command that lacks memory in a script that has written. That
+// error can become the script's own, and must then not claim that nothing was executed.
+func (h *scriptHost) afterWrites(reply []byte, refused string) ([]byte, string) {
+	switch {
+	case !h.rules().Has(rules.Allowances):
+	case refused == "-"+errNoMemory:
+		refused = "-" + errScriptNoMemory
+	case string(reply) == "-"+errNoMemory+"\r\n":
+		reply = []byte("-" + errScriptNoMemory + "\r\n")
+	}
+	return reply, refused
 }
