@@ -124,7 +124,7 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 		return store.ErrLoading
 	case !s.hasRegions():
 		return local.Do(u)
-	case u.Ops[0].Cmd == swapdb:
+	case isSwap(u.Ops[0]), s.Merges && slices.ContainsFunc(u.Ops[0].Tx, isSwap):
 		u.Reply.Error(errSwap)
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
@@ -173,6 +173,8 @@ var (
 	// region.
 	scriptCacheReads = []*fsm.Command{fsm.CommandOf("EVALSHA_RO"), fsm.CommandOf("SCRIPT EXISTS")}
 )
+
+func isSwap(op fsm.Op) bool { return op.Cmd == swapdb }
 
 // needsPrimary reports whether a batch cannot run in a secondary region.
 func needsPrimary(u *fsm.Unit) bool {

@@ -131,6 +131,7 @@ func TestKeysWithHome(t *testing.T) {
 	eu.gate.delay.Store(0)
 	us.gate.delay.Store(0)
 	a.must("REGIONS HOME lock:us:* us", "OK", "REGIONS HOME lock:\x01 us", "-ERR a pattern must have", "REGIONS HOME k nowhere", "-ERR there is no region")
+	a.must("MULTI", "OK", "SWAPDB 0 1", "QUEUED", "EXEC", "-ERR SWAPDB is not allowed")
 	sha := b.reply("SCRIPT LOAD return~redis.call('DEL',KEYS[1])")
 	for i := range 20 {
 		key := fmt.Sprint([]string{"lock:", "lock:us:"}[i%2], i+1)
