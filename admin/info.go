@@ -24,7 +24,7 @@ func (a *Admin) infoCommand() *transport.Command {
 	return &transport.Command{Run: a.info, Spec: command.Spec{Name: "INFO", Arity: -1, Flags: command.Loading | command.Stale,
 		ACL: command.Dangerous, Group: "server", Since: "1.0.0", Complexity: "O(1)", Syntax: "[section [section ...]]",
 		Summary: "Returns information and statistics about the server.",
-		Differs: "The fields for forks, defragmentation and the replication backlog are 0, " +
+		Differs: "The fields for forks, defragmentation and the replication backlog's use are 0, " +
 			"as are `used_memory_lua` and `used_memory_vm_*`. `used_memory_scripts` and " +
 			"`used_memory_functions` count only source text. The fields " +
 			"`used_cpu_*_main_thread` are missing.\n" +

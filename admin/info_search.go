@@ -41,7 +41,7 @@ func infoSearch(a *Admin, _ *transport.Session, f *fields) {
 	f.add("search_number_of_indexes", s.Indexes)         // search indexes in all databases
 	f.add("search_used_memory_indexes", s.Bytes)         // estimated bytes of the indexes in this node's replicas
 	f.add("search_indexes_building", s.Building)         // indexes that a replica on this node is still building
-	f.add("search_indexes_broken", s.Broken)             // indexes that have stopped on this node after an error
+	f.add("search_indexes_broken", s.Broken)             // indexes that have stopped on this node after an error or for lack of memory
 	f.add("search_failed_documents", s.FailedDocuments)  // documents that do not fit the schema of an index
 	f.add("search_pending_vectors", s.PendingVectors)    // vectors that are not yet linked into their graph
 	f.add("search_total_queries_processed", s.Queries)   // commands that have read an index through this node

@@ -21,7 +21,7 @@ var Absent = []Family{
 	{[]string{"FT.PROFILE"}, "query profiles", ofSearch},
 	{[]string{"FT.SPELLCHECK", "FT.DICTADD", "FT.DICTDEL", "FT.DICTDUMP"}, "spell checking", ofSearch},
 	{[]string{"FT.ADD", "FT.DEL", "FT.GET", "FT.MGET"}, "documents of RediSearch 1", "Redis has deprecated these commands. Use those for hashes."},
-	{[]string{"TS.NRANGE", "TS.NREVRANGE", "TS.READ", "TS.QUERYLABELS"}, "time series commands of Redis 8.10", "Quorate implements those of Redis 8.8."},
+	{[]string{"TS.NRANGE", "TS.NREVRANGE", "TS.READ", "TS.QUERYLABELS"}, "time series features of Redis 8.10", "Quorate implements those of Redis 8.8."},
 	{[]string{"GRAPH."}, "graphs", ofModule},
 	{[]string{"AI.", "RG.", "TFCALL", "TFCALLASYNC", "TFUNCTION"}, "programs inside the server, other than scripts and functions in Lua", ofModule},
 	{[]string{"ARCOUNT", "ARDEL", "ARDELRANGE", "ARGET", "ARGETRANGE", "ARGREP", "ARINFO", "ARINSERT", "ARLASTITEMS", "ARLEN", "ARMGET", "ARMSET", "ARNEXT",

@@ -47,8 +47,8 @@ var regionsTable = []directive{
 	{name: "quorate-region-tls", def: "no",
 		value: boolean(func(s *Settings) *bool { return &s.Region.TLS }),
 		doc: "Whether to connect to other regions with TLS and advertise this region's TLS ports to " +
-			"them (`yes` or `no`). The shared secret authenticates the other side, so regions do not " +
-			"need to trust each other's CA."},
+			"them (`yes` or `no`). The shared secret authenticates the other side, so with " +
+			"`tls-auth-clients no`, regions do not need to trust each other's CA."},
 	{name: "quorate-region-open", def: "no",
 		value: boolean(func(s *Settings) *bool { return &s.Region.Open }),
 		doc: "Whether clients without a password or certificate may write in this region even though " +

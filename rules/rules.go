@@ -377,7 +377,8 @@ const (
 	// ShardsNeedAllSlots refuses to change the number of shards while a slot is unassigned.
 	ShardsNeedAllSlots Level = 8
 
-	// PromotesSuccessor makes a replica node a master if it gets the slots of a lost shard.
+	// PromotesSuccessor makes a replica node a master if it gets the slots of a lost shard. If
+	// those slots were migrating to it, they count as moved.
 	PromotesSuccessor Level = 8
 
 	// StagedRestore allows restores that stage the new data on disk, and switch to it atomically.

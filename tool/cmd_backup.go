@@ -80,7 +80,7 @@ func given(f *call, names ...string) bool { return slices.ContainsFunc(names, f.
 
 func takeBackup(f *call) action {
 	from := access(f, "from")
-	to := f.String("to", "", "Write the backup to `LOCATION`: a path, a URL or @FILE. A name that ends in .rdb gives a single file, any other a directory")
+	to := f.String("to", "", "Write the backup to `LOCATION`: a path, a URL or @FILE. A name that ends in .rdb or .rdb.age gives a single file, any other a directory")
 	force := f.Bool("force", false, "Overwrite an existing backup of the same form (file or directory). Nothing else is ever overwritten")
 	var series backup.Series
 	f.StringVar(&series.Name, "series", "", "Add the backup to the series `NAME`: write it to a new directory NAME-TIME in the location, and read it back")
@@ -171,7 +171,7 @@ func restoreBackup(f *call) action {
 	to := access(f, "to")
 	series := f.String("series", "", seriesUsage)
 	replace := f.Bool("replace", false, "Overwrite existing keys, function libraries, captures, search indexes and users")
-	flush := f.Bool("flush", false, "Delete all keys, function libraries and search indexes before restoring")
+	flush := f.Bool("flush", false, "Replace all keys, function libraries and search indexes, atomically where the server supports it")
 	db := f.Int("db", -1, "Restore only the keys of database `NUMBER`")
 	users := f.Bool("users", false, "Also restore the ACL users")
 	noCaptures := f.Bool("no-captures", false, "Do not create the backup's captures")

@@ -112,7 +112,7 @@ func backupCommands() []*cobra.Command {
 		withReason(backup.ReasonOfBackup, leaf(reported(backup.ReasonOfBackup, takeBackup), &cobra.Command{
 			Use:   "backup --from HOST:PORT --to LOCATION",
 			Short: "Back up a running server or cluster",
-			Long:  "The server writes each shard to its own disk before it sends the first byte. If that disk is slow and the data is large, raise --timeout.\n\n" + locationHelp(),
+			Long:  "The server writes each shard to its own disk before it sends the first byte.\n\n" + locationHelp(),
 			Example: `# Write a single RDB file
 quorate backup --from 10.0.0.1:6379 --to dump.rdb
 
@@ -132,7 +132,7 @@ quorate restore --from /backups/orders-log --at '2026-12-21 14:03:20 UTC' --to 1
 		leaf(reported(backup.ReasonOfRestore, verifyBackup), &cobra.Command{
 			Use:   "verify --from LOCATION",
 			Short: "Check a backup, log archive or RDB file",
-			Long:  "With --against, it also compares the data with a running server or cluster. If the location holds several backups or log archives, it lists them.\n\n" + locationHelp(),
+			Long:  "With --against, it also compares a backup or RDB file with a running server or cluster. If the location holds several backups or log archives, it lists them.\n\n" + locationHelp(),
 			Example: `# List the backups in a location
 quorate verify --from /backups/orders
 

@@ -34,7 +34,7 @@ func databaseLifecycleCommands() []*cobra.Command {
 quorate manager database create db-1 --memory 1gb --replication --client-password
 
 # Create a secondary region of a database in another cluster
-quorate manager database create db-1 --region us --of 10.0.0.1:12000`,
+quorate manager database create db-1 --region us --of 10.0.0.1:12000 --client-password`,
 		}),
 		verb(managerDatabase, databaseSettings, &cobra.Command{
 			Use: "change DATABASE", Short: "Change a database's settings",

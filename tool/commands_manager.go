@@ -144,7 +144,8 @@ func managerLogCommand() *cobra.Command {
 
 // actionCommand is "quorate manager action".
 func actionCommand() *cobra.Command {
-	const number = `ACTION is a number from "quorate manager action list".`
+	const about = `ACTION is an ID from "quorate manager action list".`
+	const id = "3f2b8c1e-5d47-4a90-b6e3-0c9a7d14f258"
 	return group(showOnly("", leaf(managerAction, ignoreEmpty(&cobra.Command{
 		Use: "action", Short: "Follow and cancel long-running operations",
 		Long:    "An action is an operation that takes time, such as changing a database or removing a machine. A job is an action that runs as a process of its own, such as a backup. Without a command, it lists the actions.",
@@ -154,10 +155,10 @@ func actionCommand() *cobra.Command {
 			Use: "list", Short: "List current and recent actions", Example: "quorate manager action list",
 		})),
 		verb(managerAction, "", &cobra.Command{
-			Use: "log ACTION", Short: "Show a job's output", Long: number, Example: "quorate manager action log 17",
+			Use: "log ACTION", Short: "Show a job's output", Long: about, Example: "quorate manager action log " + id,
 		}),
 		verb(managerAction, "wait", &cobra.Command{
-			Use: "cancel ACTION", Short: "Cancel a job", Long: number, Example: "quorate manager action cancel 17",
+			Use: "cancel ACTION", Short: "Cancel a job", Long: about, Example: "quorate manager action cancel " + id,
 		}),
 		verb(managerAction, "database machine set wait", &cobra.Command{
 			Use: "run JOB", Short: "Start a job", Long: "JOB is the kind of job, such as backup.",
@@ -184,7 +185,7 @@ func alertsCommand() *cobra.Command {
 
 For mail, set smtp_host, smtp_username and email_from. smtp_ca_cert=FILE trusts a mail server's private CA or self-signed certificate, and smtp_tls_mode=none sends without TLS. For a webhook, set alert_webhook_url.`,
 			Example: `# Change one threshold and disable another alert
-quorate manager alerts set bdb_size=90 node_memory=off
+quorate manager alerts set node_cpu_utilization=90 node_memory=off
 
 # Configure the mail server
 quorate manager alerts set smtp_host=mail.example.com smtp_username=quorate email_from=quorate@example.com --smtp-password`,

@@ -34,9 +34,7 @@ func commandCommand() *Command {
 		Spec: command.Spec{Name: "COMMAND", Arity: -1, Flags: flags, ACL: command.Connection, Group: "server",
 			Since: "2.8.13", Summary: "Describes all commands.",
 			Differs: "`GETKEYS` returns the keys that the command actually uses, even for a " +
-				"`SORT` or `GEORADIUS` with repeated or misplaced `STORE` words. A key count such " +
-				"as `01`, `1x` or a number beyond 32 bits is an error, because the command itself " +
-				"would reject it.\n" +
+				"`SORT` or `GEORADIUS` with repeated or misplaced `STORE` words.\n" +
 				"`DOCS` does not include the command's history. Its descriptions and notes on keys " +
 				"are worded differently than in Redis.", Complexity: list.Complexity, Tips: unordered},
 		Sub: []*Command{

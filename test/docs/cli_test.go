@@ -80,7 +80,7 @@ func cliPage() string {
 		}
 		fmt.Fprintf(&b, "```sh\n%s\n```\n\n", d.Example)
 	}
-	b.WriteString("## Server connection options\n\nIn place of `--server`, `backup` has `--from`, `restore` has `--to` and `verify` has `--against`.\n\n")
+	b.WriteString("## Server connection options\n\nIn place of `--server`, `backup` has `--from`, `restore` has `--to` and `verify` has `--against`. Only `lock` and `changes` have `--fallback` and this form of `--db`.\n\n")
 	writeOptions(&b, connections["server"])
 	b.WriteString("## Manager connection options\n\n")
 	writeOptions(&b, connections["manager"])

@@ -108,7 +108,7 @@ const (
 	introduction = "# Commands\n\n" +
 		"This page lists every command that Quorate supports, including %d of the %d commands and " +
 		"subcommands of Redis 7.0.15. *Since* is the version of Redis or Valkey that introduced a " +
-		"command. Quorate's own commands show 8.4.0, or the Quorate release that added them. " +
+		"command. Quorate's own commands show 8.0.0, 8.4.0, or the Quorate release that added them. " +
 		"The notes below each table describe how its commands differ from Redis. For " +
 		"differences that affect many commands, see [Differences from Redis](divergence.md).\n\n" +
 		"This page is generated from the command table by `go test ./test/docs -update`. Do not " +

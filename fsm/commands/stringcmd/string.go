@@ -38,7 +38,7 @@ var stringCommands = []*call.Command{
 			" [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
 		Summary: "Sets a key to a string, replacing a value of any type, optionally with a condition and an expiry.",
 		Differs: "Like every write, `SET` is acknowledged only when a majority of the " +
-			"replicas has stored it on disk.",
+			"voting replicas has stored it, by default on disk.",
 	}},
 	{Write: setnx, Spec: command.Spec{
 		Name: "SETNX", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,

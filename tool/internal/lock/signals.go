@@ -57,7 +57,7 @@ func settle(first os.Signal, more <-chan os.Signal) []syscall.Signal {
 	return batch
 }
 
-// Calling a witness ends the witness process. It returns the signal that had killed it, or -1.
+// A witness is called to end the witness process. It returns the signal that had killed it, or -1.
 type witness func() syscall.Signal
 
 // startWitness starts a witness. If that fails, all signals appear to be for this process alone.
