@@ -41,7 +41,7 @@ func (a *api) password() {
 				if own {
 					return nil, state.Invalid("missing_field", "new_password is required")
 				}
-				drawn, err := users.Draw()
+				drawn, err := users.GeneratePassword(r.s.Cluster.Passwords())
 				if err != nil {
 					return nil, err
 				}

@@ -137,7 +137,7 @@ func (a *api) users() {
 		}
 		drawn := ""
 		if in.Password == "" {
-			if drawn, err = users.Draw(); err != nil {
+			if drawn, err = users.GeneratePassword(r.s.Cluster.Passwords()); err != nil {
 				return nil, err
 			}
 			in.Password = drawn

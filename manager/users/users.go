@@ -261,11 +261,27 @@ func Without(password string) func(all []state.Login, _ state.Login) ([]state.Lo
 	}
 }
 
-// Draw generates a random password.
-func Draw() (string, error) {
-	b := make([]byte, 18)
-	_, err := rand.Read(b)
-	return base64.RawURLEncoding.EncodeToString(b), err
+// Draw generates a random password for a database-only user, to whom no policy applies.
+func Draw() (string, error) { return GeneratePassword(state.PasswordRules{}) }
+
+// GeneratePassword returns a random password of at least 24 characters that satisfies the policy.
+func GeneratePassword(rules state.PasswordRules) (string, error) {
+	length := 24
+	if rules.Complex {
+		if problem := rules.Check(); problem != nil {
+			return "", problem
+		}
+		length = max(length, rules.Least)
+	}
+	b := make([]byte, length)
+	for { // More than half of the attempts contain every required kind of character.
+		if _, err := rand.Read(b); err != nil {
+			return "", err
+		}
+		if password := base64.RawURLEncoding.EncodeToString(b)[:length]; rules.Allow(password) == nil {
+			return password, nil
+		}
+	}
 }
 
 // SetPasswordRules edits the policy for password complexity and expiry.

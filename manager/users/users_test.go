@@ -23,3 +23,19 @@ func TestRenameToInheritedUser(t *testing.T) {
 		}
 	}
 }
+
+// TestGeneratePassword checks that generated passwords satisfy every valid policy.
+func TestGeneratePassword(t *testing.T) {
+	for least := 6; least <= 64; least++ {
+		rules := state.PasswordRules{Complex: true, Least: least}
+		for range 50 {
+			password, err := GeneratePassword(rules)
+			if problem := rules.Allow(password); err != nil || problem != nil || len(password) < 24 {
+				t.Fatalf("minimum length %d: %q: %v, %v", least, password, problem, err)
+			}
+		}
+	}
+	if _, err := GeneratePassword(state.PasswordRules{Complex: true, Least: 1000}); err == nil {
+		t.Error("no error for a policy that no password satisfies")
+	}
+}
