@@ -59,26 +59,35 @@ func (q *Requests) Maintain(ctx context.Context, who string, id int, on bool) er
 }
 
 // refill moves databases back to a machine after maintenance, if they still fit. Each returning
-// member replaces the database's newest member.
+// member replaces one of the database's members: see replacedBy.
 func refill(s *state.State, at *state.Machine) {
 	for _, n := range at.Had {
 		d := s.Databases[n]
 		if d == nil || d.Status == state.Deleting || d.Status == state.Failed || d.MemberOn(at.ID) != nil || place.Free(s, at.ID) < place.Need(&d.Wanted) {
 			continue
 		}
-		last := d.Members[0]
-		for _, member := range d.Members {
-			if !member.Leaving && member.ID > last.ID {
-				last = member
-			}
-		}
 		// If the database is short of replicas, no member has to leave.
 		if machines, problem := place.Members(s, d, func(id int) bool { return id == at.ID }); problem != nil || len(machines) == 0 {
-			last.Leaving = true
+			replacedBy(s, d, at).Leaving = true
 		}
 		s.AddMember(d, at.ID)
 	}
 	at.Had = nil
+}
+
+// replacedBy returns the member that leaves when a database returns to a machine: the one in the
+// machine's zone if the database is rack-aware and has one there, and otherwise the newest.
+func replacedBy(s *state.State, d *state.Database, at *state.Machine) *state.Member {
+	newest := d.Members[0]
+	for _, member := range d.Staying() {
+		if other := s.Machines[member.Machine]; d.Wanted.Zones && other != nil && other.Zone == at.Zone {
+			return member
+		}
+		if member.ID > newest.ID {
+			newest = member
+		}
+	}
+	return newest
 }
 
 // Remove marks a machine as leaving the cluster, and assigns its replicas to other machines. If a

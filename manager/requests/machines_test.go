@@ -2,6 +2,7 @@ package requests
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -118,5 +119,42 @@ func TestRemoveLastRemaining(t *testing.T) {
 	var problem *state.Problem
 	if err := q.Remove(t.Context(), "anna", 1); !errors.As(err, &problem) || problem.Code != "last_node" {
 		t.Errorf("got %v, want last_node", err)
+	}
+}
+
+// TestMaintenanceKeepsZones checks which member a machine replaces when its maintenance ends.
+func TestMaintenanceKeepsZones(t *testing.T) {
+	for _, one := range []struct {
+		name      string
+		rackAware bool
+		on, want  []int // machines, from the oldest member to the newest
+	}{
+		{"same zone", true, []int{3, 4, 5}, []int{3, 5, 1}},
+		{"unused zone", true, []int{3, 6, 5}, []int{3, 6, 1}},
+		{"short of replicas, same zone", true, []int{4, 3}, []int{3, 1}},
+		{"short of replicas, unused zone", true, []int{3, 5}, []int{3, 5, 1}},
+		{"not rack-aware", false, []int{3, 4, 5}, []int{3, 4, 1}},
+	} {
+		q, c, _ := begin(t, 6)
+		c.Set(t, func(s *state.State) {
+			for i, zone := range []string{"a", "b", "c", "a", "b", "d"} {
+				s.Machines[i+1].Zone = zone
+			}
+			s.Machines[1].Maintenance, s.Machines[1].Had = true, []int{1}
+			s.Databases[1] = &state.Database{ID: 1, Status: state.Active, Wanted: state.Wanted{Name: "db", Replicated: true, Zones: one.rackAware}}
+			for _, id := range one.on {
+				s.AddMember(s.Databases[1], id).Joined = true
+			}
+		})
+		if err := q.Maintain(t.Context(), "anna", 1, false); err != nil {
+			t.Fatal(err)
+		}
+		var got []int
+		for _, member := range c.State().Databases[1].Staying() {
+			got = append(got, member.Machine)
+		}
+		if !slices.Equal(got, one.want) {
+			t.Errorf("%s: the replicas are on %v, want %v", one.name, got, one.want)
+		}
 	}
 }
