@@ -189,7 +189,7 @@ func (w *Watcher) resolve(s *state.State, a *Alert, holds bool, now time.Time) (
 	if now.Sub(w.gone[name]) < min(resolveDelay<<min(a.Returned, 10), maxResolveDelay) {
 		return nil, false
 	}
-	delete(w.gone, name)
+	// The edit may be retried or fail, so w.gone keeps its entry until the next evaluation.
 	ended := *a
 	ended.On, ended.Since = false, now.UTC().Truncate(time.Second)
 	return &ended, true

@@ -199,3 +199,23 @@ func TestCompare(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// TestResolveAfterConflict checks that a retried commit does not delay a resolution, and that an
+// alert that returns immediately gets a new delay.
+func TestResolveAfterConflict(t *testing.T) {
+	f := begin(t)
+	spike := func() {
+		f.c.Databases[0].Used = 90 << 20
+		f.after(lookEvery)
+		f.c.Databases[0].Used = 0
+	}
+	spike()
+	f.after(resolveDelay)
+	f.want("before the delay ends", "bdb_size-1", "bdb_size")
+	f.Database.Set(func(s *state.State) { s.Cluster.ReplaceAfter++ }) // Another manager commits.
+	f.after(lookEvery)
+	f.want("after the delay", "", "bdb_size", "bdb_size")
+	spike()
+	f.after(2 * resolveDelay)
+	f.want("before the second delay ends", "bdb_size-1", "bdb_size", "bdb_size", "bdb_size")
+}
