@@ -220,7 +220,7 @@ func (p *process) once() string {
 		case <-p.ordered:
 			if late == nil && p.order() != 0 {
 				late = time.After(haltTimeout)
-				_ = c.Process.Signal(syscall.SIGTERM) // it may have ended
+				_ = p.send(c.Process.Pid, syscall.SIGTERM) // it may have ended
 			}
 		case <-late:
 			_ = c.Process.Kill() // likewise

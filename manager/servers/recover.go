@@ -156,9 +156,8 @@ func (p *process) halt(ctx context.Context, job string) bool {
 		if time.Since(began) > haltTimeout {
 			signal = syscall.SIGKILL
 		}
-		if server != 0 && signal != 0 {
-			_ = syscall.Kill(server, signal) // it may have ended
-			signal = 0                       // a second SIGTERM would end it at once
+		if server != 0 {
+			_ = p.send(server, signal) // it may have ended
 		}
 		retry.Sleep(ctx, 50*time.Millisecond)
 	}
