@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,8 +91,8 @@ func (m *membership) clean() error {
 func (m *membership) updateAddress(s *state.State, id int) error {
 	was := m.addresses.Locate(s).Machines[id].Address
 	at := m.opt.Address
-	if l, err := net.Listen("tcp", net.JoinHostPort(was, "0")); at == "" && err == nil {
-		at = was
+	if l, err := net.Listen("tcp", net.JoinHostPort(was, "0")); err == nil {
+		at = cmp.Or(at, was)
 		_ = l.Close() // The listener was only a probe.
 	}
 	if at == "" {
