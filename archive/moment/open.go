@@ -103,6 +103,9 @@ const maxAbout = 1 << 20
 // contains no archive.
 func Open(ctx context.Context, p Place, o Options) (*Archive, error) {
 	a := &Archive{place: p, o: o, excluded: map[string]error{}, positions: map[uint32][]archive.Position{}}
+	if o.Progress != nil {
+		o.Progress.Begin("search", 0) // Labels the reads that precede the first shard.
+	}
 	if a.aboutErr = a.readAbout(ctx); a.aboutErr != nil && !archive.IsLost(a.aboutErr) {
 		return nil, a.aboutErr
 	}
