@@ -22,8 +22,7 @@ const googleTokenURL = "https://oauth2.googleapis.com/token"
 func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) {
 	path = cmp.Or(path, os.Getenv("GOOGLE_APPLICATION_CREDENTIALS"))
 	if path == "" {
-		dir, _ := os.UserConfigDir() // If this fails, the path is relative.
-		path = filepath.Join(dir, "gcloud", "application_default_credentials.json")
+		path = gcloudCredentials()
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -56,6 +55,24 @@ func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) 
 		return c.TokenSource(ctx, &oauth2.Token{RefreshToken: key.RefreshToken}), nil
 	}
 	return nil, errors.New(path + " is neither a service account key nor a file from gcloud auth application-default login")
+}
+
+// gcloudCredentials returns the path at which gcloud saves the application default credentials.
+// If there is no such file, one in the platform's configuration directory is also accepted,
+// because earlier releases looked only there.
+func gcloudCredentials() string {
+	const name = "application_default_credentials.json"
+	// If these fail, the paths are relative.
+	home, _ := os.UserHomeDir()
+	platform, _ := os.UserConfigDir()
+	dir := cmp.Or(os.Getenv("CLOUDSDK_CONFIG"), filepath.Join(home, ".config", "gcloud"))
+	paths := []string{filepath.Join(dir, name), filepath.Join(platform, "gcloud", name)}
+	for _, path := range paths {
+		if _, err := os.Stat(path); err == nil {
+			return path
+		}
+	}
+	return paths[0]
 }
 
 // retryableTokens is a token source whose errors tell whether a retry can help.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
 	"sync/atomic"
 	"testing"
@@ -49,4 +50,33 @@ func TestGoogleTokenRenewal(t *testing.T) {
 			t.Errorf("status %d: %v after %d token requests", status, err, requests.Load())
 		}
 	}
+}
+
+// TestGcloudCredentials checks where the default credentials are found. The files are
+// empty, so the error names the one that was read.
+func TestGcloudCredentials(t *testing.T) {
+	home, custom := t.TempDir(), t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("CLOUDSDK_CONFIG", "")
+	t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", "")
+	platform, err := os.UserConfigDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect := func(dir string) {
+		t.Helper()
+		file := filepath.Join(dir, "application_default_credentials.json")
+		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := googleTokens(t.Context(), ""); err == nil || err.Error() != file+" is not valid JSON" {
+			t.Errorf("%s was not read: %v", file, err)
+		}
+	}
+	expect(filepath.Join(platform, "gcloud"))
+	expect(filepath.Join(home, ".config", "gcloud"))
+	t.Setenv("CLOUDSDK_CONFIG", custom)
+	expect(filepath.Join(platform, "gcloud")) // The custom directory is still empty.
+	expect(custom)
 }
