@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/quorate/quorate/node/offline"
@@ -77,6 +78,7 @@ func exportLog(f *call) action {
 			return err
 		}
 		fmt.Fprintln(progress, "warning: "+fsm.FilesOmit)
+		e.warnOfMissingShards()
 		e.report(out, *to)
 		return nil
 	}
@@ -252,6 +254,30 @@ func (p *part) exportedKeys() int64 {
 	file := fsm.SnapshotPart{Snapshot: p.machine.BeginFile(fsm.File{Now: p.machine.Now()})}
 	defer file.Release()
 	return file.Origin().Keys
+}
+
+// warnOfMissingShards names the shards that own slots but have no replica on this node. An
+// unreadable slot map does not fail the export, which may be the only way to rescue the data.
+func (e *export) warnOfMissingShards() {
+	here := e.node.Groups()
+	if !e.node.Cluster && !slices.Contains(here, 0) {
+		return // A plain server without a control group has only one shard.
+	}
+	m, err := e.node.SlotMap()
+	if err != nil {
+		fmt.Fprintf(e.progress, "warning: cannot check whether the export includes every shard: %v\n", err)
+		return
+	}
+	for _, g := range m.GroupIDs() {
+		var ranges []string
+		for _, r := range m.RangesOf(g) {
+			ranges = append(ranges, r.String())
+		}
+		if len(ranges) > 0 && !slices.Contains(here, g) {
+			fmt.Fprintf(e.progress, "warning: the export is incomplete: this node has no replica of group %d (slots %s), so that shard's keys are missing. "+
+				"Also export a node that has a replica, or use \"quorate backup\" on the running cluster\n", g, strings.Join(ranges, ", "))
+		}
+	}
 }
 
 func (e *export) report(out io.Writer, to string) {

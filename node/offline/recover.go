@@ -134,7 +134,7 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 	if control == nil {
 		return r, errors.New("none of these nodes has ever received the slot map, so they have no data of the cluster")
 	}
-	if r.old, err = readMap(control); err != nil {
+	if r.old, err = control.source.SlotMap(); err != nil {
 		return r, err
 	}
 	self := r.old.Nodes[r.sources[0].ID]
@@ -275,9 +275,10 @@ func endOf(a *store.Archive) (term, index uint64, members []raft.Server, err err
 	return term, index, members, nil
 }
 
-// readMap rebuilds the slot map from a replica of the control group, applying its whole log.
-func readMap(g *RecoveredGroup) (m *slots.Map, err error) {
-	a, err := g.source.Archive(datadir.ControlGroup)
+// SlotMap rebuilds the slot map from the node's replica of the control group, applying its whole
+// log.
+func (s *Stopped) SlotMap() (m *slots.Map, err error) {
+	a, err := s.Archive(datadir.ControlGroup)
 	if err != nil {
 		return nil, err
 	}
@@ -306,7 +307,7 @@ func readMap(g *RecoveredGroup) (m *slots.Map, err error) {
 	if c.Map().Cluster != "" {
 		return c.Map(), nil
 	}
-	if f := g.source.id.Founding; f != nil { // The node stopped before the first map was logged.
+	if f := s.id.Founding; f != nil { // The node stopped before the first map was logged.
 		return f.Map()
 	}
 	return nil, errors.New("read the slot map: the node has none")

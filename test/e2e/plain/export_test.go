@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -79,5 +80,40 @@ func TestReplayedFilterKeepsItsHash(t *testing.T) {
 		e2e.Must(t, os.Rename(filepath.Join(c.Node(0).Dir(), "appendonlydir"), filepath.Join(dir, "appendonlydir")))
 		loaded := e2e.StartStandalone(t, "--dir", dir, "--appendonly", "yes")
 		expectRaw(t, e2e.DialNode(t, loaded, 0), "*200\r\n"+strings.Repeat(":1\r\n", 200), check...)
+	}
+}
+
+// With four nodes and three replicas per shard, some nodes lack a shard, and their exports must
+// name it.
+func TestLogExportWarnsOfMissingShards(t *testing.T) {
+	const nodes, shards = 4, 4
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: nodes, Loopback: true,
+		Args: []string{"--quorate-initial-groups", fmt.Sprint(shards)}})
+	for i := range nodes {
+		e2e.AwaitText(t, c.Addr(i), "DBSIZE")
+	}
+	binary, err := harness.Binary()
+	e2e.Must(t, err)
+	missing := 0
+	for i := range nodes {
+		e2e.Must(t, c.Kill(i))
+		printed, err := exec.Command(binary, "log", "export", "--dir", c.Node(i).Dir(), "--out", t.TempDir()).CombinedOutput()
+		out := string(printed)
+		if err != nil {
+			t.Fatalf("node %d: %v\n%s", i, err, out)
+		}
+		for g := 1; g <= shards; g++ {
+			exported := strings.Contains(out, fmt.Sprintf("group %d: 0 keys", g))
+			warned := strings.Contains(out, fmt.Sprintf("no replica of group %d (slots ", g))
+			if exported == warned {
+				t.Errorf("node %d, group %d: exported is %t, and warned is %t:\n%s", i, g, exported, warned, out)
+			}
+			if !exported {
+				missing++
+			}
+		}
+	}
+	if missing == 0 {
+		t.Error("every node has every shard, so the test checks nothing")
 	}
 }
