@@ -58,21 +58,21 @@ func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) 
 }
 
 // gcloudCredentials returns the path at which gcloud saves the application default credentials.
-// If there is no such file, one in the platform's configuration directory is also accepted,
-// because earlier releases looked only there.
+// A file in the platform's configuration directory takes precedence. Earlier releases looked only
+// there, and an upgrade must not switch to another account.
 func gcloudCredentials() string {
 	const name = "application_default_credentials.json"
 	// If these fail, the paths are relative.
 	home, _ := os.UserHomeDir()
 	platform, _ := os.UserConfigDir()
 	dir := cmp.Or(os.Getenv("CLOUDSDK_CONFIG"), filepath.Join(home, ".config", "gcloud"))
-	paths := []string{filepath.Join(dir, name), filepath.Join(platform, "gcloud", name)}
+	paths := []string{filepath.Join(platform, "gcloud", name), filepath.Join(dir, name)}
 	for _, path := range paths {
 		if _, err := os.Stat(path); err == nil {
 			return path
 		}
 	}
-	return paths[0]
+	return paths[1]
 }
 
 // retryableTokens is a token source whose errors tell whether a retry can help.

@@ -74,9 +74,8 @@ func TestGcloudCredentials(t *testing.T) {
 			t.Errorf("%s was not read: %v", file, err)
 		}
 	}
-	expect(filepath.Join(platform, "gcloud"))
 	expect(filepath.Join(home, ".config", "gcloud"))
 	t.Setenv("CLOUDSDK_CONFIG", custom)
-	expect(filepath.Join(platform, "gcloud")) // The custom directory is still empty.
 	expect(custom)
+	expect(filepath.Join(platform, "gcloud"))
 }
