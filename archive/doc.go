@@ -35,5 +35,5 @@
 // The entries up to a restore point must therefore come from the file that contains that restore
 // point, and only older entries from earlier files. If two files start at the same entry, the one
 // with the higher term applies. A restore point that names a lost entry applies only until the next
-// primary's first restore point with a reused index, even if that index is lower.
+// primary's first write or restore point with a reused index, even if that index is lower.
 package archive

@@ -82,7 +82,7 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 		}
 		seen = from
 		if _, there := m.Cut[w.Group]; there && w.Before != 0 {
-			m.Cut[w.Group] = w.Before - 1
+			m.Cut[w.Group], m.terms[w.Group] = w.Before-1, endless // the log that timeOf read
 			m.Cut.excludeCommits(steps, entryRef{w.Group, w.Before})
 		}
 		before := maps.Clone(m.Cut)
@@ -234,13 +234,13 @@ const (
 func (a *Archive) scanAround(ctx context.Context, m *Moment, ms int64) (steps map[uint32][]Step, from map[uint32]uint64, err error) {
 	m.Cut = Cut{}
 	m.terms = map[uint32]uint64{}
-	at := map[uint32]restorePoint{}
+	at, err := a.pointsAt(ctx, m.At)
+	if err != nil {
+		return nil, nil, err
+	}
 	for _, g := range a.groups {
-		s, found, err := a.at(ctx, g, m.At)
-		if err != nil {
-			return nil, nil, err
-		}
-		at[g.id], m.terms[g.id] = s, s.term
+		s, found := at[g.id]
+		m.terms[g.id] = s.term
 		if !found { // The shard has no restore point that early.
 			m.terms[g.id] = endless
 		}

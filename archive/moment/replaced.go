@@ -70,13 +70,23 @@ func firstConflict(a, b []termRun) uint64 {
 
 // lastKept returns the last entry of a restore point that no leader up to term has replaced.
 func (a *Archive) lastKept(ctx context.Context, g *group, s restorePoint, term uint64) (index uint64, err error) {
-	i := slices.IndexFunc(g.logs, func(f *file) bool { return f.Term == s.term && f.Index == s.first && f.read })
-	if i < 0 {
+	f := g.fileOf(s)
+	if f == nil {
 		return s.index, nil
 	}
 	err = retry(func() error {
-		index, err = a.replacedFrom(ctx, g, g.logs[i], term)
+		index, err = a.replacedFrom(ctx, g, f, term)
 		return err
 	})
 	return min(s.index, index-1), err
+}
+
+// fileOf returns the log file that contains a restore point, or nil for the zero value.
+func (g *group) fileOf(s restorePoint) *file {
+	for _, f := range g.logs {
+		if f.Term == s.term && f.Index == s.first && f.read {
+			return f
+		}
+	}
+	return nil
 }

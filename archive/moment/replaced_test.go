@@ -90,3 +90,43 @@ func testReplaced(t *testing.T, last uint64) {
 func TestReplacedByLongerLog(t *testing.T) { testReplaced(t, 120) }
 
 func TestReplacedByShorterLog(t *testing.T) { testReplaced(t, 85) }
+
+// putLog stores records as a log file, and returns its name.
+func putLog(t *testing.T, files memory, shard uint32, term uint64, records []archive.Record) string {
+	name := archive.File{Kind: archive.Log, Group: shard, Index: records[0].Index, Node: "a", Term: term}.Name()
+	files[archive.AboutName], files[name] = []byte(`{"format":1}`), (&world{t: t}).file(records)
+	return name
+}
+
+// restoredList returns the list of logUpTo at a restore target.
+func restoredList(t *testing.T, files memory, w Wish) ([]int, error) {
+	a := open(t, files)
+	m, err := a.Find(t.Context(), w)
+	if err != nil {
+		return nil, err
+	}
+	got, err := lists(a, m)
+	return got["list"], err
+}
+
+// withoutPointsBelow removes the restore points that name an entry below index.
+func withoutPointsBelow(records []archive.Record, index uint64) []archive.Record {
+	return slices.DeleteFunc(slices.Clone(records), func(r archive.Record) bool { return r.At != 0 && r.Index < index })
+}
+
+func TestWritesBeforeFirstNewRestorePoint(t *testing.T) {
+	old, before := logUpTo(t, 100, 100)
+	now, after := logUpTo(t, 80, 95)
+	files := memory{}
+	putLog(t, files, 1, 1, old)
+	putLog(t, files, 1, 2, withoutPointsBelow(now[160:], 90))
+	for w, want := range map[Wish][]int{
+		{At: crashed + 1000}:   before,
+		{At: crashed + 1005}:   after[:83],
+		{Group: 1, Before: 85}: after[:83],
+	} {
+		if got, err := restoredList(t, files, w); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%+v: got %v, %v, want %v", w, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package moment
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/quorate/quorate/archive"
+	"github.com/quorate/quorate/fsm"
+)
+
+// After a crash that lost writes, the old leader's last restore point still names the lost entries.
+// This file decides from when a restore follows the new leader's log instead. That leader's first
+// restore point comes too late, because it acknowledges writes before it records one.
+
+// loss describes the entries that were lost at the end of a term.
+type loss struct {
+	at   int64  // time of the last restore point of that term
+	from uint64 // the first reused index; 0 if nothing was lost
+	term uint64 // the term of the leader that reused it
+}
+
+// lossAfter returns the entries that a shard lost at the end of a term.
+func (a *Archive) lossAfter(ctx context.Context, g *group, term uint64) (loss, error) {
+	i := slices.IndexFunc(g.writers, func(files []*file) bool { return files[0].Term == term })
+	if i <= 0 {
+		return loss{}, nil
+	}
+	last, found, err := a.atWriter(ctx, g.writers[i], endless)
+	if err != nil || !found {
+		return loss{}, err
+	}
+	f := g.fileOf(last)
+	if from, err := a.replacedFrom(ctx, g, f, endless); err != nil || from == endless {
+		return loss{}, err
+	}
+	for _, files := range slices.Backward(g.writers[:i]) {
+		if from, err := a.replacedFrom(ctx, g, f, files[0].Term); err != nil || from != endless {
+			return loss{last.at, from, files[0].Term}, err
+		}
+	}
+	return loss{}, nil
+}
+
+// kept returns the part of a restore point that is in the new leader's log.
+func (l loss) kept(s restorePoint) restorePoint {
+	return restorePoint{at: s.at, index: min(s.index, l.from-1), term: l.term}
+}
+
+// firstWriteAfter returns the timestamp of the first write after a loss, or 0 if there is none.
+func (a *Archive) firstWriteAfter(ctx context.Context, g *group, l loss) (at int64, err error) {
+	err = a.walk(ctx, g, l.from, l.term, func(r archive.Record) error {
+		if len(r.Data) == 0 {
+			return nil
+		}
+		h, _, err := fsm.ParseHeader(r.Data)
+		if err != nil {
+			return err
+		}
+		at = h.Time
+		return errStopWalk
+	})
+	if errors.As(err, new(*Gap)) {
+		return 0, nil
+	}
+	return at, err
+}
+
+// pointsAt returns the restore point from which each shard continues to the time when. It omits
+// the shards that have none that early.
+func (a *Archive) pointsAt(ctx context.Context, when int64) (map[uint32]restorePoint, error) {
+	points := map[uint32]restorePoint{}
+	for _, g := range a.groups {
+		s, found, err := a.at(ctx, g, when)
+		if err != nil {
+			return nil, err
+		} else if !found {
+			continue
+		}
+		points[g.id] = s
+		l, err := a.lossAfter(ctx, g, s.term)
+		if err != nil {
+			return nil, err
+		} else if l.from == 0 || l.at > when {
+			continue
+		}
+		first, err := a.firstWriteAfter(ctx, g, l)
+		if err != nil {
+			return nil, err
+		}
+		if l.at < first && first < when { // A timestamp before the crash is from a wrong clock.
+			points[g.id] = l.kept(s)
+		}
+	}
+	return points, nil
+}
