@@ -3,6 +3,7 @@ package moment
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/quorate/quorate/archive"
@@ -70,6 +71,7 @@ func (a *Archive) firstWriteAfter(ctx context.Context, g *group, l loss) (at int
 // the shards that have none that early.
 func (a *Archive) pointsAt(ctx context.Context, when int64) (map[uint32]restorePoint, error) {
 	points := map[uint32]restorePoint{}
+	down := map[uint32]loss{} // shards that have lost entries and not resumed yet
 	for _, g := range a.groups {
 		s, found, err := a.at(ctx, g, when)
 		if err != nil {
@@ -90,7 +92,34 @@ func (a *Archive) pointsAt(ctx context.Context, when int64) (map[uint32]restoreP
 		}
 		if l.at < first && first < when { // A timestamp before the crash is from a wrong clock.
 			points[g.id] = l.kept(s)
+		} else {
+			down[g.id] = l
 		}
 	}
-	return points, nil
+	// Shards resume at different times. If only some of them dropped their lost entries, a restore
+	// would split the transactions among these entries.
+	result := maps.Clone(points)
+	for id, l := range down {
+		if resumed, err := a.anyResumed(ctx, l.at, points); err != nil {
+			return nil, err
+		} else if resumed {
+			result[id] = l.kept(points[id])
+		}
+	}
+	return result, nil
+}
+
+// anyResumed reports whether any shard has dropped lost entries between the time since and its
+// restore point in points.
+func (a *Archive) anyResumed(ctx context.Context, since int64, points map[uint32]restorePoint) (bool, error) {
+	for _, g := range a.groups {
+		s, _, err := a.at(ctx, g, since)
+		if err != nil {
+			return false, err
+		}
+		if l, err := a.lossAfter(ctx, g, s.term); err != nil || l.from != 0 && l.term <= points[g.id].term {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
