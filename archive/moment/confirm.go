@@ -117,7 +117,10 @@ func (a *Archive) checkSoleOwner(ctx context.Context, g *group, m *Moment) error
 			}
 		}
 	}
-	base := (&replay{a: a, g: g, to: m.Cut[g.id], term: m.terms[g.id]}).base()
+	base, err := (&replay{a: a, g: g, to: m.Cut[g.id], term: m.terms[g.id]}).base(ctx)
+	if err != nil {
+		return err
+	}
 	if others == (fsm.SlotSet{}) || base == nil || base.Index < m.from[g.id] {
 		return nil
 	}

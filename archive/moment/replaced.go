@@ -3,6 +3,8 @@ package moment
 import (
 	"context"
 	"slices"
+
+	"github.com/quorate/quorate/archive"
 )
 
 // A server that has lost its last writes reuses their indexes, so a log file may end with entries
@@ -13,8 +15,11 @@ import (
 // termRun is a range of entries that have the same term.
 type termRun struct{ term, first, last uint64 }
 
-// termsOf returns the terms of a log file's entries. Reading them does not count as progress.
+// termsOf returns the terms of a file's entries. Reading them does not count as progress.
 func (a *Archive) termsOf(ctx context.Context, f *file) ([]termRun, error) {
+	if f.Kind == archive.Base { // Only an upper bound is known: no entry is newer than the writer.
+		return []termRun{{f.Term, endless, f.Index}}, nil
+	}
 	progress := a.o.Progress
 	a.o.Progress = uncounted{progress}
 	defer func() { a.o.Progress = progress }()

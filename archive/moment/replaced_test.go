@@ -1,9 +1,14 @@
 package moment
 
 import (
+	"bytes"
+	"errors"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
+
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/quorate/quorate/archive"
 	"github.com/quorate/quorate/fsm"
@@ -143,6 +148,36 @@ func TestShardsDropLostEntriesTogether(t *testing.T) {
 	for at, want := range map[int64]Cut{crashed + 500: {1: 100, 2: 100}, crashed + 1005: {1: 85, 2: 81}} {
 		if m, err := open(t, files).Find(t.Context(), Wish{At: at}); err != nil || !maps.Equal(m.Cut, want) {
 			t.Errorf("at %d: got %+v, %v, want %v", at, m, err, want)
+		}
+	}
+}
+
+func TestBaseWithLostEntries(t *testing.T) {
+	old, before := logUpTo(t, 90, 90)
+	now, after := logUpTo(t, 80, 90)
+	machine := fsm.New(fsm.Options{Databases: 1})
+	for pair := range slices.Chunk(old, 2) {
+		if err := machine.Apply(pair[0].Index, pair[0].Data, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var base bytes.Buffer
+	z, err := zstd.NewWriter(&base)
+	if err != nil {
+		t.Fatal(err)
+	}
+	snapshot := machine.BeginSnapshot()
+	defer snapshot.Release()
+	_, err = snapshot.WriteTo(z, &sync.Mutex{})
+	if err = errors.Join(err, z.Close()); err != nil {
+		t.Fatal(err)
+	}
+	files := memory{archive.File{Kind: archive.Base, Group: 1, Index: 90, Node: "a", Term: 1}.Name(): base.Bytes()}
+	putLog(t, files, 1, 1, old)
+	putLog(t, files, 1, 2, now[160:])
+	for at, want := range map[int64][]int{0: after, crashed: before} {
+		if got, err := restoredList(t, files, Wish{At: at}); err != nil || !slices.Equal(got, want) {
+			t.Errorf("at %d: got %v, %v, want %v", at, got, err, want)
 		}
 	}
 }

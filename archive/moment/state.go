@@ -85,7 +85,10 @@ func (r *replay) run(ctx context.Context) error {
 	}
 	o := r.a.o.Machine
 	o.Databases, o.Cluster, o.Shard, o.Skip = max(r.a.About.Databases, 1), r.a.About.Cluster, !r.a.About.Cluster && r.g.id != slots.FirstGroup, r.skip
-	from := r.base()
+	from, err := r.base(ctx)
+	if err != nil {
+		return err
+	}
 	r.from, r.baseVerified = from, from == nil
 	index, size := uint64(0), int64(0)
 	if from != nil {
@@ -109,7 +112,7 @@ func (r *replay) run(ctx context.Context) error {
 		return nil
 	}
 	last := index
-	err := r.a.walk(ctx, r.g, index+1, r.term, func(rec archive.Record) error {
+	err = r.a.walk(ctx, r.g, index+1, r.term, func(rec archive.Record) error {
 		if rec.At != 0 {
 			return nil
 		}
@@ -129,14 +132,18 @@ func (r *replay) run(ctx context.Context) error {
 	return err
 }
 
-// base returns the newest usable base up to r.to and r.term, or nil.
-func (r *replay) base() (newest *file) {
-	for _, f := range r.g.bases {
-		if f.Index <= r.to && f.Term <= r.term && r.a.excluded[f.name] == nil {
-			newest = f
+// base returns the newest usable base up to r.to and r.term, or nil. It skips a base that contains
+// replaced entries, because the replay may end before a hash chain reveals the mismatch.
+func (r *replay) base(ctx context.Context) (*file, error) {
+	for _, f := range slices.Backward(r.g.bases) {
+		if f.Index > r.to || f.Term > r.term || r.a.excluded[f.name] != nil {
+			continue
+		}
+		if replaced, err := r.a.replacedFrom(ctx, r.g, f, r.term); err != nil || replaced > f.Index {
+			return f, err
 		}
 	}
-	return newest
+	return nil, nil
 }
 
 func (r *replay) restore(ctx context.Context, from *file, o fsm.Options) error {
