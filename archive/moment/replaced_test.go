@@ -181,3 +181,22 @@ func TestBaseWithLostEntries(t *testing.T) {
 		}
 	}
 }
+
+func TestLostEntriesDoNotFillGap(t *testing.T) {
+	old, _ := logUpTo(t, 100, 100)
+	now, _ := logUpTo(t, 80, 95)
+	for _, deleted := range []bool{false, true} {
+		files := memory{}
+		putLog(t, files, 1, 1, old)
+		name := putLog(t, files, 1, 2, now[160:180])
+		putLog(t, files, 1, 2, now[180:])
+		if files[name] = files[name][:40]; deleted {
+			delete(files, name)
+			files[archive.LabelPrefix+name] = nil
+		}
+		var gap *Gap
+		if got, err := restoredList(t, files, Wish{}); !errors.As(err, &gap) || gap.From != 81 || gap.To != 90 {
+			t.Errorf("deleted %v: got %v, %v, want a gap from 81 to 90", deleted, got, err)
+		}
+	}
+}

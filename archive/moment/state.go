@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -72,6 +73,7 @@ type replay struct {
 	to           uint64
 	term         uint64 // see walk
 	baseVerified bool   // there is no base, or a later entry's hash chain has matched it
+	source       uint64 // the term of the file that supplied the last applied entry; 0: none
 	machine      *fsm.Machine
 	skip         []fsm.Poison
 }
@@ -89,7 +91,7 @@ func (r *replay) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.from, r.baseVerified = from, from == nil
+	r.from, r.baseVerified, r.source = from, from == nil, 0
 	index, size := uint64(0), int64(0)
 	if from != nil {
 		index, size = from.Index, from.size
@@ -181,6 +183,12 @@ func (r *replay) apply(rec archive.Record) error {
 	err := r.machine.Apply(rec.Index, rec.Data, nil)
 	var panicked *fsm.PanicError
 	var diverged *fsm.DivergedError
+	if errors.As(err, &diverged) && r.baseVerified {
+		if f, found := r.bypassed(rec.Index); found {
+			return r.a.gap(r.g, f.Index, rec.Index-1, 0)
+		}
+	}
+	r.source = r.a.reading.Term
 	switch {
 	case errors.As(err, &panicked) && !slices.Contains(r.skip, panicked.Poison):
 		r.skip = append(r.skip, panicked.Poison)
@@ -195,6 +203,18 @@ func (r *replay) apply(rec archive.Record) error {
 	}
 	r.a.o.Progress.Say("shard %d: %v: replaying without it, as its replicas did", r.g.id, err)
 	return errAgain
+}
+
+// bypassed returns an unusable or missing log file for which an older leader's file has supplied
+// the entries before index. A hash chain mismatch then means that the server had lost these entries.
+func (r *replay) bypassed(index uint64) (archive.File, bool) {
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(r.a.excluded)), r.a.orphans) {
+		f, ok := archive.ParseName(name)
+		if ok && f.Kind == archive.Log && f.Group == r.g.id && f.Index < index && r.source < f.Term && f.Term <= r.a.reading.Term {
+			return f, true
+		}
+	}
+	return archive.File{}, false
 }
 
 // resolvePending completes the operations that were in progress at the restore point. It applies
