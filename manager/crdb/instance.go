@@ -215,7 +215,7 @@ func (v *Service) addressed(o *order) (*instance, error) {
 	if in == nil {
 		return nil, invalid("the database has no instance %d", o.To)
 	}
-	return in, v.check(o.CRDB)
+	return in, v.check(o.CRDB, o.CRDB) // The change of the database checks new certificates.
 }
 
 func (v *Service) create(ctx context.Context, who string, o *order) error {

@@ -75,12 +75,13 @@ func (v *Service) planCreate(in *crdbObject) (*task, error) {
 	t.Shared = []string{"*"}
 	t.each(doOpen, ids[0])
 	t.each(doLook, ids...)
-	return t, v.check(t.Wanted)
+	return t, v.check(t.Wanted, &description{})
 }
 
 func (v *Service) planUpdate(r *record, m *modification) (*task, error) {
 	t := newTask(opUpdate, r.description, r.Own)
 	d := t.Wanted
+	d.Instances = slices.Clone(d.Instances) // r keeps the previous configuration.
 	d.Version, d.Task, t.Force = d.Version+1, t.ID, m.Force
 	if err := v.edit(t, &m.CRDB); err != nil {
 		return nil, err
@@ -115,7 +116,7 @@ func (v *Service) planUpdate(r *record, m *modification) (*task, error) {
 	default:
 		t.planChange(staying, added)
 	}
-	return t, v.check(d)
+	return t, v.check(d, &r.description)
 }
 
 // planChange distributes a new description to the existing instances and creates the added ones. Of

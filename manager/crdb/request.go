@@ -199,8 +199,8 @@ func addressOf(text string) (string, error) {
 }
 
 // check validates a description from a user or another cluster. Each cluster checks its own
-// capacity separately.
-func (v *Service) check(d *description) error {
+// capacity separately. An instance may keep the expired client certificates that it has in was.
+func (v *Service) check(d, was *description) error {
 	text, err := json.Marshal(d)
 	switch {
 	case err != nil || len(text) > maxDescriptionBytes:
@@ -231,7 +231,11 @@ func (v *Service) check(d *description) error {
 			return err
 		}
 		w.Port = cmp.Or(w.Port, state.FirstPort) // a placeholder if the cluster will choose the port
-		if problem := w.Check(); problem != nil {
+		var before state.Wanted
+		if old := was.instance(in.ID); old != nil {
+			before, _ = v.wanted(was, old, "") // After an error, it lacks certificates at worst.
+		}
+		if problem := w.CheckChange(&before); problem != nil {
 			return problem
 		}
 	}
