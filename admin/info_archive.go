@@ -2,7 +2,8 @@ package admin
 
 import "time"
 
-// ArchiveFigures describe the state of this server's log archive.
+// ArchiveFigures describe the state of this server's log archive: the snapshots and Raft entries
+// that it continuously copies to a backup location for point-in-time restores.
 type ArchiveFigures struct {
 	On     bool
 	Place  string        // the archive's location, without secrets

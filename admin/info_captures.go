@@ -5,6 +5,11 @@ import (
 	"github.com/quorate/quorate/metrics"
 )
 
+// This file collects the metrics of change capture for INFO and /metrics. A capture (CHANGES
+// CREATE) is a stream that the server fills with every change to selected keys. Each shard queues
+// its changes in an outbox until they reach that stream, so a large outbox means that delivery is
+// behind.
+
 // captureFigures sums up the captures of this node's replicas.
 func (a *Admin) captureFigures() (f metrics.CaptureFigures) {
 	for _, g := range a.groups() {

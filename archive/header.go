@@ -10,6 +10,11 @@ import (
 	"io"
 )
 
+// This file makes the files of a log archive describe themselves, so that a point-in-time restore
+// can detect misplaced or missing ones. A base is a snapshot of one shard, and a log file contains
+// its Raft entries. The archive's other metadata uses the same checksummed encoding: labels (the
+// checksums of a file) and checkpoints (a node's archiving progress).
+
 // Header is the start of a base or log file, inside any encryption. It is a skippable zstd frame
 // (RFC 8878, 3.1.2), so earlier releases and the zstd program ignore it. Their files have none.
 type Header struct {

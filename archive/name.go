@@ -6,6 +6,11 @@ import (
 	"strings"
 )
 
+// This file defines the file names in a log archive, which stores each shard's snapshots and Raft
+// entries for point-in-time restores. A listing alone shows the shard and log index of each file.
+// Names include the writer's node and term, so that a replaced primary cannot overwrite its
+// successor's files. The recipients of a file are the public keys for which it is encrypted.
+
 // AboutName is the name of the file that contains an archive's About.
 const AboutName = "archive.json"
 

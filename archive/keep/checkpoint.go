@@ -14,6 +14,12 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file writes and reads checkpoints. A checkpoint is a small file in the log archive in which
+// a node states up to which entry and time its shards are archived. It lets a point-in-time restore
+// tell an idle shard from one whose newest log file is missing. Each node also reads the
+// checkpoints of the other primaries, to report whether the whole server can be restored
+// (status.go).
+
 // unpacedReads is the number of checkpoints that a node reads without pauses between them.
 const unpacedReads = 16
 

@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// This file keeps two servers from writing their log archives to the same location. The file
+// archive.json names the owner, and a shard's primary checks it before its first upload. The owner
+// is also named in the label, a small unencrypted file beside each base snapshot and log file.
+
 // Server identifies the owner of an archive.
 type Server struct {
 	archive.About

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// This file enforces the log archive's retention period. A point-in-time restore loads a base (a
+// snapshot of a shard) and replays the log files after it, so age alone does not make a file
+// obsolete: the start of the period needs an older base. Each shard's primary deletes that shard's
+// files with their labels (checksum files), and any outdated checkpoints (nodes' progress files).
+
 const (
 	expireEvery = time.Hour
 	// retentionMargin extends the retention period, because restoring to the start of that period

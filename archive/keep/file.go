@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/archive"
 )
 
+// This file builds and uploads the log archive's files of Raft entries. Backup locations have no
+// common way to append, so a growing file is uploaded repeatedly under the same name. Its checksum
+// is in a separate file, the label. The label is written first and also lists earlier versions, so
+// that a crash between the two uploads does not make the file look damaged.
+
 const (
 	// maxFileSize is the compressed size at which a log file is full; its last entry may exceed it.
 	// A backup location accepts a file of this size in one request (place.Writer).

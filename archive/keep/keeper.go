@@ -11,6 +11,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
+// This file is the server's interface to log archiving (quorate-archive), which continuously copies
+// committed Raft entries and snapshots (bases) to a backup location for point-in-time restores. The
+// location can change at run time, so the Keeper starts one archiver, which does the copying, for
+// each Target that it is given.
+
 // Group is this node's replica of a shard, whether or not it is the primary.
 type Group interface {
 	ID() uint32

@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file is the upload loop of the log archive. A point-in-time restore loads a base (a snapshot
+// of the shard) and replays the archived entries up to a restore point, or moment: a record of the
+// commit index at a given time. Client writes never wait for the loop, so Raft may compact entries
+// before they are uploaded. The archive then has a gap, and continues from a new base.
+
 const (
 	maxBackoff    = time.Minute     // between retries while the backup location fails
 	flushTimeout  = 3 * time.Second // for the last uploads of a leader that stops

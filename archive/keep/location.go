@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// This file is the log archive's access to its storage, such as a directory or a bucket. It
+// encrypts uploads, and hashes the bytes as they are stored, so that a server can verify its files
+// without the private key. The checksum of each base snapshot and log file is kept beside it, in a
+// small unencrypted file called its label.
+
 // Place is the backup location that stores an archive. [In] returns the real implementation.
 type Place interface {
 	// Create starts a file, which appears atomically under its name when Close succeeds.

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file collects the restore points of the log archive, with which a point-in-time restore
+// translates the requested time into the last Raft entry to replay.
+
 // A moment is a restore point: all entries up to index were committed at the time at.
 type moment struct {
 	at    time.Duration // relative to archiver.began, because the shared clock may not be known yet

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// This file decides where a shard's new primary continues the log archive. A point-in-time restore
+// needs a base (a snapshot of the shard) and an unbroken sequence of entries after it. If the local
+// Raft log no longer reaches back to the archived entries, or their histories have diverged,
+// archiving must start again from a new base.
+
 // inventory summarizes one shard's files in a listing of the archive. A new leader uses it to
 // decide where to resume archiving.
 type inventory struct {
@@ -19,7 +24,7 @@ type inventory struct {
 	baseSize  int64
 	baseMade  time.Time
 	logSize   int64 // size of the log files that start after base
-	mark      bool
+	mark      bool  // a marker file shows that a base is missing or unverified: see markName
 }
 
 // newer reports whether a is newer than b, or b is unset. Terms are compared first, because an

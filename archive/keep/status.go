@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/archive"
 )
 
+// This file computes the log archive's status for INFO: whether the whole server can be restored,
+// and up to which time. That requires a time that the archives of all shards cover. Each primary
+// regularly checks its shard's files (check.go), and publishes the result and its progress,
+// together called the shard's position, in its node's checkpoint file in the archive.
+
 const (
 	// silentAfter is how long a shard's position may stand still before that is an error.
 	silentAfter = 2 * time.Minute

@@ -12,6 +12,12 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file determines which values a server can hold, and in which encoding. The target of a
+// restore may be Redis, Valkey or an older Quorate, so the tool must find unsupported values before
+// it changes any data. For Quorate, support depends on the feature level, the version of behavior
+// that the cluster has enabled. An object is a value outside Redis's six core types, such as a JSON
+// document, for which Redis needs a module.
+
 // A valueClass groups the values that a server either all accepts or all refuses. The zero class
 // has the values that every server accepts.
 type valueClass struct {

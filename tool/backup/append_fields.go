@@ -6,6 +6,9 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file adds metadata to a shard's RDB file while it is streamed into a backup. Backups use it
+// for the definitions of change captures (CHANGES CREATE), so that a restore can recreate them.
+
 // rdbTrailer is the size of the end marker and the checksum of an RDB file.
 const rdbTrailer = 1 + 8
 

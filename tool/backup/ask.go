@@ -8,7 +8,11 @@ import (
 	"github.com/quorate/quorate/internal/respclient"
 )
 
-// Ask sends one command to a server and returns the text of its reply. An error reply is a Refusal.
+// This file lets other command-line tools send single commands with this package's connection code,
+// including its TLS and authentication, and classify the error replies.
+
+// Ask sends one command on a new connection and returns the text of its reply, or "" for an
+// integer. An error reply is a Refusal.
 func (a Access) Ask(ctx context.Context, addr string, args ...string) (string, error) {
 	text, err := a.ask(ctx, addr, args)
 	var refused refusal

@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file finds the compaction rules of time series during a restore. Such a rule (TS.CREATERULE)
+// aggregates the samples of a source key into a destination key. A plain (non-cluster) server
+// allows any two keys, so its backup can contain rules that do not work in a cluster.
+
 // rulesOf returns the compaction rules whose source is the given key.
 func rulesOf(key []byte, v *keyspace.Value) []timeseries.Rule {
 	if v.ObjectType() != timeseries.Type {

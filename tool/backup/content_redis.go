@@ -9,6 +9,12 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file avoids false differences when the tool compares a key (an item) with its copy on a
+// server, and one of the two comes from Redis. It concerns objects: values of Redis's module types,
+// such as time series or t-digests, whose internal state can differ between Quorate and Redis. If
+// the full digests differ, compare.go can fall back to the state that Redis stores, and then to an
+// outline: the part of the state that the same commands make equal in both.
+
 // redisDigestOf is like digestOf, but omits the state of an object that Redis does not keep.
 func redisDigestOf(v *keyspace.Value, key []byte, nowMs int64) (d digest) {
 	t := v.ObjectType()
@@ -27,7 +33,8 @@ type outliner interface {
 	Outline(w io.Writer, key []byte, rules bool) bool
 }
 
-// sameOutline compares the item's value with the server's as far as that is possible for such objects.
+// sameOutline reports whether the item's value and the server's both have an outline, and the two
+// are equal.
 func (it *item) sameOutline(theirs *keyspace.Value) bool {
 	outline := func(v *keyspace.Value) (d digest) {
 		h := sha256.New()

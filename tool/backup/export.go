@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file checks a backup that is taken for loading into Redis. Some types of values need a
+// module, a recent release or Quorate itself, and one such key makes the whole RDB file unloadable
+// elsewhere. The check reads each shard's temporary file (its spool), and reports these keys as
+// warnings.
+
 // warnForRedis names the keys of a single-file backup that keep some or all Redis servers from
 // loading it.
 func (t *taking) warnForRedis(ctx context.Context) error {

@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// This file empties the target server for "quorate restore --flush" when the data cannot be
+// replaced atomically, for example on Redis. restore_commands.go then writes the keys one by one.
+
 // flush deletes all keys and function libraries.
 func (t *topology) flush(ctx context.Context) error {
 	for _, command := range [][]string{{"FLUSHALL"}, {"FUNCTION", "FLUSH"}} {

@@ -9,8 +9,14 @@ import (
 	"github.com/quorate/quorate/internal/staging"
 )
 
-// wantedHidden returns the reply of ONCE or the fencing token in a record, if the restore should write it. A
-// reply does not name its keys, so it is true only if all keys are restored.
+// This file restores hidden values: metadata in a backup that clients cannot see as keys. There are
+// two kinds. The stored replies of ONCE keep a retried command from running twice. The last fencing
+// token of each slot keeps LEASE ACQUIRE from issuing a token again; only tokens have no expiry
+// time. RESTORE cannot write either kind, so a key-by-key restore sends them with STAGE MERGE.
+
+// wantedHidden returns the reply of ONCE or the fencing token in a record, and whether the restore
+// should write it. A reply does not name the keys that its command changed, so replies are written
+// only if all keys are restored.
 func (r *restoring) wantedHidden(rec *rdb.Record) (staging.Hidden, bool) {
 	h, ok := staging.HiddenIn(rec)
 	return h, ok && (h.ExpireAt == 0 || r.restoresAllKeys())

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/internal/staging"
 )
 
+// This file accounts for the memory of search indexes (FT.CREATE) during a restore. A backup
+// contains only their definitions, and the server builds their contents from the keys. The restore
+// estimates their size in advance, to check that the data fits. If the server has a memory limit,
+// it also waits for the builds, so that its final count of keys reflects any evictions.
+
 // measureIndexes reads the source, and returns the memory of the indexes in each shard. They count towards
 // maxmemory, but are in no file. owners has the shard of each slot, numbered from zero.
 func (r *restoring) measureIndexes(ctx context.Context, indexes []catalog.Index, owners []int, shards int) ([]int64, error) {
@@ -32,8 +37,9 @@ func (r *restoring) measureIndexes(ctx context.Context, indexes []catalog.Index,
 	return sizes, err
 }
 
-// awaitIndexes waits until the restored indexes are built, if that can make the server evict keys. It
-// reports whether it can. A user without the permissions to ask does not wait.
+// awaitIndexes waits until the restored indexes are built, if the server has a memory limit and may
+// therefore evict keys. limited reports whether there are such indexes and a limit. It does not
+// wait if the user lacks the permissions to query the server.
 func (r *restoring) awaitIndexes(ctx context.Context) (limited bool, err error) {
 	if len(r.indexes.create) == 0 {
 		return false, nil

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file works out what a backup (the source) requires of the target server, so that a restore
+// can be refused at the start instead of failing halfway. An item is one key to restore. It is
+// normally sent as the payload of one RESTORE, but a large value is sent in pieces: a sequence of
+// commands that build it. A class groups the values that need the same support from the server.
+
 // needs describes what the source's keys require of the server. A restore collects it in a first
 // pass over the source, before it changes anything.
 type needs struct {

@@ -7,6 +7,12 @@ import (
 	"strings"
 )
 
+// This file restores a backup (the source) with one RESTORE for each key (an item). It is used to
+// merge a backup into existing data, and to replace the data if the server or the user's
+// permissions do not allow an atomic restore (staged.go). A key or library counts as busy if it
+// already exists and is left unchanged. Commands are retried after a lost connection or a failover,
+// so BUSYKEY may refer to the restore's own write; the values are then compared.
+
 // byCommands restores a checked source as an ordinary client. That is not atomic, so it first looks
 // for everything that could stop it halfway.
 func (r *restoring) byCommands(ctx context.Context) error {
@@ -155,6 +161,8 @@ func (r *restoring) commands(it *item) [][][]byte {
 	return [][][]byte{args}
 }
 
+// take counts a key as written or busy, according to the server's replies. It returns false without
+// an error if the key must first be compared with the server's value.
 func (r *restoring) take(_ context.Context, _ *conn, it *item, answers []answer) (done bool, err error) {
 	if it.compares {
 		same, err := it.equals(answers)

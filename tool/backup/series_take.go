@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// This file adds a backup to a series and enforces the series' retention. A series is a named
+// sequence of backups in one location, each in a directory named after the series and the time. A
+// backup counts as good only after it has been read back and a marker file has been written beside
+// it. Older backups are deleted only then, so failing runs never remove the last good one.
+
 // unfinishedFor is the age at which an unfinished backup counts as abandoned and is deleted.
 const unfinishedFor = 24 * time.Hour
 

@@ -11,6 +11,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file uploads a backup (the source) for an atomic restore. Each shard receives its keys as
+// one byte stream, which it stages: it stores the stream without changing its data until the
+// restore commits (staged.go). Each STAGE WRITE carries its offset, so it can be repeated after a
+// lost connection or a failover. Periodic STAGE STATUS requests keep idle shards from discarding
+// their streams.
+
 // send divides the source among the shards, and returns when each has its whole stream.
 func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) error {
 	ctx, cancel := context.WithCancelCause(parent)

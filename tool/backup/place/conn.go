@@ -14,6 +14,10 @@ import (
 	"time"
 )
 
+// This file contains the connection setup that the remote backup locations share. Transfers have an
+// idle timeout instead of an overall deadline, so a large file may take any time while a stalled
+// server is still detected.
+
 // dial opens a TCP connection within timeout, or 30 seconds if that is shorter.
 func dial(ctx context.Context, addr string, timeout time.Duration) (net.Conn, error) {
 	return (&net.Dialer{Timeout: min(timeout, 30*time.Second), Control: func(_, addr string, _ syscall.RawConn) error { return noMetadata(addr) }}).DialContext(ctx, "tcp", addr)

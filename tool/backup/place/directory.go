@@ -12,10 +12,10 @@ import (
 	"github.com/quorate/quorate/internal/fsutil"
 )
 
-// directory is the store for a path in the local file system.
+// directory is the backend for a backup location in the local file system.
 type directory struct {
 	path string
-	pin  bool // See Options.Pin.
+	pin  bool // Keep files open, so that replacing one does not affect later reads (Options.Pin).
 
 	mu     sync.Mutex
 	made   bool

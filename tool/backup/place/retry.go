@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file is the retry policy of all remote backup locations, which lets a long backup or restore
+// survive a broken connection, throttling or a short outage of the storage service. Each backend
+// marks its protocol's errors with the types below.
+
 // firstRetries is how long the first request is retried if the server replies with a temporary error.
 // It is short because a proxy sends the same replies for a host that does not exist.
 const firstRetries = 4 * time.Second

@@ -13,6 +13,10 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 )
 
+// This file verifies the identity of an SFTP backup server against OpenSSH's known_hosts files. A
+// server can have several host keys and certificates, but presents only one, so the client must
+// negotiate a type that those files can verify.
+
 // knownHost is what the known_hosts files say about one server. The library verifies keys and
 // certificates, but leaves it to its caller to ask the server for the right kind.
 type knownHost struct {

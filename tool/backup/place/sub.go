@@ -15,7 +15,8 @@ func (p *Place) Sub(dir string) *Place {
 	return s
 }
 
-// subStore is the store for a subdirectory of another store.
+// subStore is the backend for a subdirectory of another backup location, such as the directory of
+// one backup among several.
 type subStore struct {
 	store
 	dir string
