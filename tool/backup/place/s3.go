@@ -149,7 +149,7 @@ func (b *bucket) list(ctx context.Context, dir string) (files []File, err error)
 			return nil, fmt.Errorf("there are more than %d files", maxFiles)
 		}
 	}
-	return files, nil
+	return files, ctx.Err() // The iterator ends silently if ctx does.
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {

@@ -2,6 +2,7 @@ package place
 
 import (
 	"bytes"
+	"context"
 	"crypto/md5"
 	"encoding/base64"
 	"fmt"
@@ -174,5 +175,16 @@ func TestS3NoSuchUpload(t *testing.T) {
 		if err := up.finish(ctx, 3); (err == nil) != completed {
 			t.Errorf("completed %v: got %v", completed, err)
 		}
+	}
+}
+
+// TestS3CanceledListing checks that an interrupted listing does not look complete.
+func TestS3CanceledListing(t *testing.T) {
+	p := open(t, withKeys(startS3With(t, func(http.ResponseWriter, *http.Request) bool { return false })))
+	write(t, p, "file", content(9))
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if files, err := p.List(ctx); err == nil {
+		t.Errorf("got %v and no error", files)
 	}
 }
