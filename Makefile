@@ -39,6 +39,9 @@ profile: build ## regenerate default.pgo; run it after changing code that every 
 PLATFORMS ?= linux/arm64 linux/riscv64 linux/ppc64le linux/s390x linux/arm darwin/arm64 darwin/amd64
 cross: ## compile for the other platforms (test/platforms only type-checks some of them, in seconds)
 	@for p in $(PLATFORMS); do echo "$$p"; GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build -o /dev/null . || exit 1; done
+ifeq ($(shell uname -sm),Linux x86_64) # Replicas with a 32-bit int must compute the same results.
+	GOARCH=386 $(GO) test ./fsm/luavm ./fsm/script
+endif
 
 # The platforms that "make packages" builds. Linux packages and images need amd64 and arm64.
 RELEASED ?= linux/amd64 $(PLATFORMS)
