@@ -48,7 +48,8 @@ func (s *State) CheckNumber(n int) float64 {
 // CheckInt64 is CheckNumber, truncated to an integer.
 func (s *State) CheckInt64(n int) int64 { return number.Int64(s.CheckNumber(n)) }
 
-// CheckInt is CheckInt64, reduced to its low 32 bits as Redis does.
+// CheckInt is CheckInt64, reduced to its low 32 bits as Redis does. Use int64 for arithmetic that
+// can leave this range: int has only 32 bits on some replicas.
 func (s *State) CheckInt(n int) int { return int(int32(s.CheckInt64(n))) }
 
 // OptInt64 is CheckInt64, but returns a default if the argument is nil or absent.

@@ -80,7 +80,7 @@ func (s *State) ToText(v Value) (string, bool) {
 type Buffer struct {
 	state *State
 	bytes []byte
-	paid  int // the length up to which the buffer has been charged
+	paid  int64 // the length up to which the buffer has been charged
 }
 
 // freeBuffer is the length up to which a buffer is only charged when it is finished.
@@ -95,18 +95,18 @@ func (s *State) NewBuffer() Buffer {
 
 // reserve charges for n more bytes.
 func (b *Buffer) reserve(n int) {
-	if len(b.bytes)+n > b.paid {
-		b.pay(len(b.bytes) + n)
+	if int64(len(b.bytes))+int64(n) > b.paid {
+		b.pay(int64(len(b.bytes)) + int64(n))
 	}
 }
 
-func (b *Buffer) pay(length int) {
+func (b *Buffer) pay(length int64) {
 	if length > MaxString {
 		b.state.Abort(ErrMemory)
 	}
 	length += min(length/4, 1<<20)
-	b.state.Allocate(int64(length - b.paid))
-	b.state.Spend(int64((length - b.paid) / bytesPerStep))
+	b.state.Allocate(length - b.paid)
+	b.state.Spend((length - b.paid) / bytesPerStep)
 	b.paid = length
 }
 

@@ -274,7 +274,7 @@ func (t *Table) lenBeyond(low int) int {
 	}
 	high := low + 1
 	for ; present(high); low, high = high, 2*high {
-		if 2*high > math.MaxInt32-2 {
+		if 2*int64(high) > math.MaxInt32-2 {
 			n := 0
 			for present(n + 1) {
 				n++
@@ -283,7 +283,7 @@ func (t *Table) lenBeyond(low int) int {
 		}
 	}
 	for high-low > 1 {
-		if mid := (low + high) >> 1; present(mid) {
+		if mid := low + (high-low)>>1; present(mid) {
 			low = mid
 		} else {
 			high = mid

@@ -272,15 +272,15 @@ func typeOf(s *luavm.State) int { return s.Return(luavm.String(s.CheckAny(1).Kin
 func unpack(s *luavm.State) int {
 	t := s.CheckTable(1)
 	first, last := s.OptInt(2, 1), optLast(s, 3, t)
-	n := max(last-first+1, 0)
-	if n > 0 && s.Top()+n > luavm.MaxNativeValues {
+	n := max(int64(last)-int64(first)+1, 0)
+	if n > 0 && int64(s.Top())+n > luavm.MaxNativeValues {
 		s.Errorf("too many results to unpack")
 	}
-	s.Spend(int64(n / 2))
-	for i := first; i <= last; i++ {
-		s.Push(t.GetInt(i))
+	s.Spend(n / 2)
+	for i := range int(n) {
+		s.Push(t.GetInt(first + i))
 	}
-	return n
+	return int(n)
 }
 
 // ToString is Lua's tostring. In place of addresses, objects are numbered in the order in which a

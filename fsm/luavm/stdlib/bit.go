@@ -56,9 +56,9 @@ func combineBits(f func(a, b uint32) uint32) luavm.Native {
 }
 
 func bitToHex(s *luavm.State) int {
-	b, digits, format := checkBits(s, 1), 8, "%08x"
+	b, digits, format := checkBits(s, 1), int64(8), "%08x"
 	if s.Top() > 1 {
-		digits = int(int32(checkBits(s, 2)))
+		digits = int64(int32(checkBits(s, 2)))
 	}
 	if digits < 0 {
 		digits, format = -digits, "%08X"

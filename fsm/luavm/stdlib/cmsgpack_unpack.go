@@ -113,8 +113,8 @@ func (u *unpacker) array(n uint64, slots int) luavm.Value {
 		u.state.Errorf("stack overflow (in function mp_decode_to_lua_array)")
 	}
 	t := u.state.NewTable(0, 0)
-	for i := range int(n) {
-		t.SetInt(i+1, u.value(slots+2))
+	for i := range n {
+		t.SetInt(int(i)+1, u.value(slots+2))
 	}
 	return t.Value()
 }

@@ -25,7 +25,7 @@ func (q *sorter) sort(low, high int) {
 		if q.order(low, high); high-low == 1 {
 			return
 		}
-		middle := (low + high) / 2
+		middle := low + (high-low)/2
 		if !q.order(low, middle) {
 			q.order(middle, high)
 		}

@@ -104,11 +104,11 @@ func copyOf(s *luavm.State, text string) luavm.Buffer {
 
 func stringRep(s *luavm.State) int {
 	text, n := s.CheckString(1), max(s.CheckInt(2), 0)
-	size := len(text) * n
+	size := int64(len(text)) * int64(n)
 	if size > luavm.MaxString {
 		s.Abort(luavm.ErrMemory)
 	}
-	s.Allocate(int64(size))
-	s.Spend(int64(size / 64))
+	s.Allocate(size)
+	s.Spend(size / 64)
 	return s.Return(luavm.String(strings.Repeat(text, n)))
 }

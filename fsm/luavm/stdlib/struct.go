@@ -71,13 +71,13 @@ func (l *layout) count(fallback int) int {
 	if !isDigit(byteAt(l.rest, 0)) {
 		return fallback
 	}
-	n := 0
+	var n int64
 	for ; isDigit(byteAt(l.rest, 0)); l.rest = l.rest[1:] {
-		if n = n*10 + int(l.rest[0]-'0'); n > math.MaxInt32 {
+		if n = n*10 + int64(l.rest[0]-'0'); n > math.MaxInt32 {
 			l.state.Errorf("integral size overflow")
 		}
 	}
-	return n
+	return int(n)
 }
 
 // control applies an option that has no value.
@@ -107,9 +107,9 @@ func (l *layout) padding(offset uint64) int {
 func (l *layout) isInteger() bool { return strings.IndexByte(integerOptions, l.option) >= 0 }
 
 func structSize(s *luavm.State) int {
-	total := 0
+	var total int64
 	for l := newLayout(s); l.next(); {
-		total += l.padding(uint64(total)) + l.size
+		total += int64(l.padding(uint64(total))) + int64(l.size)
 		switch {
 		case l.option == 's':
 			s.ArgError(1, "option 's' has no fixed size")
@@ -119,7 +119,7 @@ func structSize(s *luavm.State) int {
 			l.control()
 		}
 	}
-	return s.Return(luavm.Int(total))
+	return s.Return(luavm.Number(float64(total)))
 }
 
 func structPack(s *luavm.State) int {

@@ -25,11 +25,11 @@ func optLast(s *luavm.State, n int, t *luavm.Table) int {
 
 func tableConcat(s *luavm.State) int {
 	separator, t := s.OptString(2, ""), s.CheckTable(1)
-	first, last := s.OptInt(3, 1), optLast(s, 4, t)
+	first, last := int64(s.OptInt(3, 1)), int64(optLast(s, 4, t))
 	b := s.NewBuffer()
 	for i := first; i <= last; i++ {
 		s.Spend(1)
-		if v := t.GetInt(i); !b.AddValue(v) {
+		if v := t.GetInt(int(i)); !b.AddValue(v) {
 			s.Errorf("invalid value (%s) at index %d in table for 'concat'", v.Kind(), i)
 		}
 		if i < last {
@@ -47,7 +47,7 @@ func tableInsert(s *luavm.State) int {
 	case 3:
 		end := position
 		position = s.CheckInt(2)
-		s.Spend(int64(max(end-position, 0)))
+		s.Spend(max(int64(end)-int64(position), 0))
 		for i := end; i > position; i-- {
 			t.SetInt(i, t.GetInt(i-1))
 		}
