@@ -174,13 +174,7 @@ func (s *session) send(ctx context.Context, args []string, repeat int64) error {
 		if err != nil {
 			return s.lost(err)
 		}
-		if s.Redirect && s.redirect(v) {
-			return nil
-		}
-		if s.Strict && !s.interactive && v.Kind == respclient.Error {
-			return errors.New(string(v.Text))
-		}
-		if _, err := s.out.Write(s.print(nil, v, verbatim)); err != nil {
+		if err := s.handle(v, verbatim); err != nil || s.moved {
 			return err
 		}
 		if v.Kind != respclient.Error {
@@ -195,6 +189,18 @@ func (s *session) send(ctx context.Context, args []string, repeat int64) error {
 		}
 	}
 	return nil
+}
+
+// handle prints a reply, unless it is a redirection to follow or an error that must fail Run.
+func (s *session) handle(v reply, verbatim bool) error {
+	if s.Redirect && s.redirect(v) {
+		return nil
+	}
+	if s.Strict && !s.interactive && v.Kind == respclient.Error {
+		return errors.New(string(v.Text))
+	}
+	_, err := s.out.Write(s.print(nil, v, verbatim))
+	return err
 }
 
 // receive returns the next reply, skipping push messages.
@@ -230,7 +236,7 @@ func (s *session) stream(ctx context.Context, name string, verbatim bool) error 
 		if err != nil {
 			return s.lost(err)
 		}
-		if _, err := s.out.Write(s.print(nil, v, verbatim)); err != nil || v.Kind == respclient.Error {
+		if err := s.handle(v, verbatim); err != nil || v.Kind == respclient.Error {
 			return err
 		}
 	}
