@@ -69,6 +69,10 @@ func KeepOwner(dir string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
+	dir, err := filepath.EvalSymlinks(dir) // WalkDir does not follow a link, even at its root.
+	if err != nil {
+		return err
+	}
 	if err := unix.Stat(dir, &st); err != nil {
 		return err
 	}
