@@ -238,7 +238,8 @@ func (m *Mux) welcome(conn net.Conn, first io.Reader, p proof, binding []byte, f
 	case v.node == "":
 		err = fmt.Errorf("%w: no node id", ErrProtocol)
 	case !v.proves():
-		return v, m.acceptLegacy(conn, &v, ours)
+		err = m.acceptLegacy(conn, &v, ours)
+		return v, err
 	case !p.secure && m.wantsTLS():
 		ours.code, err = statusTLS, errPlain
 	}

@@ -73,7 +73,8 @@ func (s snapshotSource) String() string { return s.at.Addr() }
 
 // Newest implements store.SnapshotSource.
 func (s snapshotSource) Newest(ctx context.Context) (meta *raft.SnapshotMeta, err error) {
-	return meta, s.n.Call(ctx, s.at.ID, s.at.PeerAddr(), core.SvcNewestSnapshot, struct{}{}, &meta)
+	err = s.n.Call(ctx, s.at.ID, s.at.PeerAddr(), core.SvcNewestSnapshot, struct{}{}, &meta)
+	return meta, err
 }
 
 // Part implements store.SnapshotSource.
