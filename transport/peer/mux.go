@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -248,7 +249,8 @@ func (m *Mux) accept() {
 	for {
 		conn, err := m.listener.Accept()
 		if err != nil {
-			if m.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
+			// EINVAL means that the socket no longer listens: process.Abort has shut it down.
+			if m.ctx.Err() != nil || errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.EINVAL) {
 				return
 			}
 			pause := backoff.Next()
