@@ -22,7 +22,7 @@ func infoArchive(a *Admin, f *fields) {
 	if a.Archive != nil {
 		now = a.Archive()
 	}
-	f.add("quorate_archive_enabled", map[bool]int{true: 1}[now.On]) // 1 if a log archive is configured (`quorate-archive`)
+	f.add("quorate_archive_enabled", map[bool]int{true: 1}[now.On]) // 1 if a log archive is configured and in use (`quorate-archive`)
 	if !now.On && now.Err == "" {
 		return
 	}

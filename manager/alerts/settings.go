@@ -18,7 +18,7 @@ import (
 // Setting is the user's configuration of one alert.
 type Setting struct {
 	Enabled bool `json:"enabled"`
-	// Threshold is in the alert's units. 0 selects the default.
+	// Threshold is in the alert's units. A stored 0 stands for the default.
 	Threshold float64 `json:"threshold,omitempty"`
 }
 

@@ -9,7 +9,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// lock issues an invoice number, with a read and a write under a lock.
+// lock issues an invoice number, with a read and a write under a lock. name identifies this
+// client. The lock is a lease, which can expire while the program is paused. FENCE then refuses the
+// write, so that two clients cannot issue the same number.
 func lock(ctx context.Context, name string) error {
 	const key = "{invoice}:lock"
 	token, err := acquire(ctx, key, name)
