@@ -27,8 +27,7 @@ import (
 type Source interface {
 	// Survey queries all machines, or returns a recent result.
 	Survey(ctx context.Context) *survey.Survey
-	// Unserved explains why unreachable machines make a database unavailable. It returns "" if the
-	// database is available.
+	// Unserved returns why a database is unavailable, or "" if it is available.
 	Unserved(ctx context.Context, s *state.State, d *state.Database) string
 	// Measured returns the latest metrics, or nil if there are none yet.
 	Measured() *figures.Last

@@ -66,3 +66,11 @@ func TestSentences(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestUnavailableWithAllMachinesUp(t *testing.T) {
+	v := &View{Databases: []*Database{{ID: 1, Status: "active", Available: new(bool)}}}
+	var out strings.Builder
+	if err := v.Write(&out, Filter{Issues: true}); err != nil || !strings.Contains(out.String(), "not-served") {
+		t.Errorf("got %s, %v", &out, err)
+	}
+}

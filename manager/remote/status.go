@@ -151,7 +151,8 @@ func (v *View) databases(f *Filter) *Table {
 		t.Columns = append(t.Columns, "MEMORY", "CLIENTS", "COMMANDS/S")
 	}
 	for _, d := range v.Databases {
-		if f.Database != 0 && f.Database != d.ID || f.Node != 0 && !v.has(f.Node, d.ID) || f.Issues && d.Status == "active" && d.Reason == "" && len(v.blockingMachines(d)) == 0 {
+		served := !d.unavailable() && len(v.blockingMachines(d)) == 0
+		if f.Database != 0 && f.Database != d.ID || f.Node != 0 && !v.has(f.Node, d.ID) || f.Issues && d.Status == "active" && d.Reason == "" && served {
 			continue
 		}
 		replication := "disabled"
@@ -159,7 +160,7 @@ func (v *View) databases(f *Filter) *Table {
 			replication = "enabled"
 		}
 		status := d.Status
-		if status == "active" && len(v.blockingMachines(d)) > 0 {
+		if status == "active" && !served {
 			status = "not-served"
 		}
 		row := []string{fmt.Sprintf("db:%d", d.ID), d.Name, d.Type, status, strconv.Itoa(d.Shards), d.Placement, replication, d.Persistence, v.endpoint(d, f)}
@@ -274,6 +275,8 @@ func (h *Health) Sentences() (all []string) {
 	}
 	return all
 }
+
+func (d *Database) unavailable() bool { return d.Available != nil && !*d.Available }
 
 // blockingMachines returns the machines that are down and hold a replica of a shard without a
 // primary. It returns nil if the database is available.

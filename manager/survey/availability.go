@@ -4,34 +4,51 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/host"
+	"github.com/quorate/quorate/manager/shards"
 	"github.com/quorate/quorate/manager/state"
 )
 
+// A database is available if its servers report a primary for every shard. One survey cannot tell
+// an outage from an election or a slow reply, so Unserved repeats it before it answers.
+//
 // If a manager does not respond, either its machine is down or only the manager is, in which case
 // its databases keep running. The system database has a server on every machine, so connecting to
 // that server distinguishes the two cases.
 
-const dialTimeout = 500 * time.Millisecond
+const (
+	dialTimeout  = 500 * time.Millisecond
+	probeTimeout = 2500 * time.Millisecond // CLUSTER STATE may wait twice for a second
+	confirmAfter = 3 * time.Second         // outlasts an election
+	forgetAfter  = 30 * time.Second        // an older survey may have seen a different failure
+)
+
+// accepts reports whether a server accepts a connection.
+func accepts(ctx context.Context, address string) bool {
+	c, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	if err == nil {
+		_ = c.Close() // only a probe
+	}
+	return err == nil
+}
 
 // serving returns the machines in away whose system database server accepts a connection.
 func (o *Surveyor) serving(ctx context.Context, s *state.State, away map[int]time.Duration) map[int]bool {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	all := map[int]bool{}
 	for id := range away {
-		wg.Go(func() { // ends with the dial, which ctx bounds
-			c, err := (&net.Dialer{}).DialContext(ctx, "tcp", s.Machines[id].Host(host.SystemPort))
-			if err != nil {
+		wg.Go(func() { // ends with the dial
+			if !accepts(ctx, s.Machines[id].Host(host.SystemPort)) {
 				return
 			}
-			_ = c.Close() // only a probe
 			mu.Lock()
 			defer mu.Unlock()
 			all[id] = true
@@ -41,19 +58,121 @@ func (o *Surveyor) serving(ctx context.Context, s *state.State, away map[int]tim
 	return all
 }
 
-// Unserved explains why a database is unavailable because of unreachable machines, or returns "".
-// It needs no survey while all the database's machines are up.
+// Unserved explains why a database is unavailable, or returns "". If a failure is new, it waits a
+// few seconds to see whether it lasts.
 func (o *Surveyor) Unserved(ctx context.Context, s *state.State, d *state.Database) string {
-	away := false
-	for _, member := range d.Members {
-		away = away || !o.Machines.Up(member.Machine)
-	}
-	if !away {
+	away := slices.ContainsFunc(d.Members, func(m *state.Member) bool { return !o.Machines.Up(m.Machine) })
+	if !away && !established(d) {
 		return ""
 	}
-	return o.Survey(ctx).unserved(d)
+	for {
+		now := o.get(ctx, true, func() bool { return time.Since(o.finished) < cacheTTL })
+		if why := now.unserved(d); away && why != "" {
+			return why
+		}
+		since, failing := now.failing[d.ID]
+		if !failing {
+			return ""
+		}
+		if now.began.Sub(since) >= confirmAfter || !retry.Sleep(ctx, cacheTTL) {
+			return "the database is unavailable: a shard has no primary that responds"
+		}
+	}
 }
 
+// established reports whether a database's own members are expected to serve it.
+func established(d *state.Database) bool {
+	return d.Status != state.Pending && d.Status != state.Failed && d.Status != state.Deleting && d.Adoption == nil
+}
+
+// noteFailing records which databases are unavailable. before is the previous survey, or nil.
+func (o *Surveyor) noteFailing(ctx context.Context, s *state.State, now, before *Survey) {
+	now.failing = map[int]time.Time{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, id := range s.DatabaseIDs() {
+		wg.Go(func() { // ends with the probes, which have timeouts
+			if d := s.Databases[id]; !established(d) || now.available(ctx, s, d) || o.probe(ctx, s, d, now) {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			now.failing[id] = now.began
+			if before != nil && !before.failing[id].IsZero() && now.began.Sub(before.began) < forgetAfter {
+				now.failing[id] = before.failing[id]
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// available reports whether a server knows a primary for every shard. If no server can tell, enough
+// servers whose managers are down must accept connections.
+func (now *Survey) available(ctx context.Context, s *state.State, d *state.Database) bool {
+	leaderless := false
+	for _, member := range d.Members {
+		switch f := now.metricsOf(d, member); {
+		case f == nil:
+		case f.Shards == nil: // a follower reports the layout only if a shard has no primary
+			if f.Info["master_link_status"] == "up" {
+				return true
+			}
+		case f.Shards.Count() > 0:
+			if hasPrimaries(f.Shards) {
+				return true
+			}
+			leaderless = true
+		}
+	}
+	if leaderless {
+		return false
+	}
+	running := 0
+	for _, member := range d.Members {
+		if now.Serving[member.Machine] && accepts(ctx, s.HostOf(d, member)) {
+			running++
+		}
+	}
+	return 2*running >= len(d.Members) // the primary of two members needs no majority
+}
+
+// probe asks the servers that reported no layout whether every shard has a primary. A healthy server
+// misses the report's shorter timeout while it waits for a frozen peer.
+func (o *Surveyor) probe(ctx context.Context, s *state.State, d *state.Database, now *Survey) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var led atomic.Bool
+	var wg sync.WaitGroup
+	for _, member := range d.Members {
+		if f := now.metricsOf(d, member); now.Machines[member.Machine] == nil || f != nil && f.Shards != nil {
+			continue
+		}
+		wg.Go(func() { // ends with ctx
+			texts, err := o.Machines.Command(ctx, s, d, member, 0, [][]any{{"CLUSTER", "STATE"}})
+			if err != nil {
+				return
+			}
+			if l, err := shards.Parse(texts[0]); err == nil && hasPrimaries(l) {
+				led.Store(true)
+				cancel()
+			}
+		})
+	}
+	wg.Wait()
+	return led.Load()
+}
+
+// hasPrimaries reports whether there are shards with slots, and each has a primary.
+func hasPrimaries(l *shards.Layout) bool {
+	for _, g := range l.Groups {
+		if len(g.Slots) > 0 && g.Leader == "" {
+			return false
+		}
+	}
+	return l.Count() > 0
+}
+
+// unserved explains an outage that lost machines account for, or returns "".
 func (now *Survey) unserved(d *state.Database) string {
 	led := map[string]bool{} // by a shard's slots: whether its primary is up
 	for _, one := range now.Shards {

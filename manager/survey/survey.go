@@ -28,6 +28,9 @@ type Survey struct {
 	Problems  map[int][]string      // servers that are not running, with the reason
 	Shards    []Shard               // ordered by database and shard
 	Witnesses []Shard               // likewise; they vote, but do not count as shards
+
+	began   time.Time
+	failing map[int]time.Time // by database ID: since when surveys have found it unavailable
 }
 
 // Shard is one replica of a shard.
@@ -71,6 +74,9 @@ type Surveyor struct {
 	began    time.Time
 	finished time.Time
 	cached   *Survey
+	// incidental is set if Unserved collected the cached survey. Survey does not reuse it, so that a
+	// client that polls a database until a change is done then sees the new shards.
+	incidental bool
 }
 
 // cacheTTL is how long a finished survey is reused.
@@ -78,23 +84,23 @@ const cacheTTL = 500 * time.Millisecond
 
 // Survey returns the status of all machines and their servers, possibly from the cache.
 func (o *Surveyor) Survey(ctx context.Context) *Survey {
-	return o.get(ctx, func() bool { return time.Since(o.finished) <= cacheTTL })
+	return o.get(ctx, false, func() bool { return !o.incidental && time.Since(o.finished) <= cacheTTL })
 }
 
 // SurveyNow returns a survey that began after the call. Use it for decisions, because a cached
 // survey may miss a recent change of primary.
 func (o *Surveyor) SurveyNow(ctx context.Context) *Survey {
 	called := time.Now()
-	return o.get(ctx, func() bool { return o.began.After(called) })
+	return o.get(ctx, false, func() bool { return o.began.After(called) })
 }
 
 // get returns the cached survey if fresh accepts it, and otherwise collects a new one. Collection
 // ignores the cancellation of ctx and has its own timeouts, because other callers share the result.
-func (o *Surveyor) get(ctx context.Context, fresh func() bool) *Survey {
+func (o *Surveyor) get(ctx context.Context, incidental bool, fresh func() bool) *Survey {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !fresh() {
-		o.began = time.Now()
+		o.began, o.incidental = time.Now(), incidental
 		o.cached = o.collect(context.WithoutCancel(ctx))
 		o.finished = time.Now()
 	}
@@ -103,7 +109,7 @@ func (o *Surveyor) get(ctx context.Context, fresh func() bool) *Survey {
 
 func (o *Surveyor) collect(ctx context.Context) *Survey {
 	s := o.Cluster.Load().State()
-	now := &Survey{Machines: o.Machines.Look(ctx, true), Away: map[int]time.Duration{}, Syncing: map[int]bool{}, Problems: map[int][]string{}}
+	now := &Survey{began: o.began, Machines: o.Machines.Look(ctx, true), Away: map[int]time.Duration{}, Syncing: map[int]bool{}, Problems: map[int][]string{}}
 	for id := range s.Machines {
 		if now.Machines[id] == nil {
 			now.Away[id] = o.Machines.Away(id)
@@ -120,6 +126,7 @@ func (o *Surveyor) collect(ctx context.Context) *Survey {
 	for _, id := range s.DatabaseIDs() {
 		now.add(s, s.Databases[id])
 	}
+	o.noteFailing(ctx, s, now, o.cached)
 	return now
 }
 

@@ -1,0 +1,106 @@
+package survey
+
+import (
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/manager/cluster"
+	"github.com/quorate/quorate/manager/cluster/clustertest"
+	"github.com/quorate/quorate/manager/control/controltest"
+	"github.com/quorate/quorate/manager/host"
+	"github.com/quorate/quorate/manager/shards"
+	"github.com/quorate/quorate/manager/state"
+)
+
+// surveyed returns a surveyor for d, and a function that sets what its server on machine 1 reports.
+func surveyed(t *testing.T, d *state.Database, members int) (*Surveyor, func(*host.Figures)) {
+	c, m, in := clustertest.New(t, 3), &controltest.Machines{}, &atomic.Pointer[cluster.Cluster]{}
+	in.Store(c.Cluster)
+	c.Set(t, func(s *state.State) {
+		s.Databases[d.ID] = d
+		for id := 1; id <= members; id++ {
+			s.AddMember(d, id).Joined = true
+		}
+	})
+	return &Surveyor{Cluster: in, Machines: m}, func(f *host.Figures) {
+		m.SetReport(&host.Report{Machine: 1, Members: map[string]*host.Figures{state.ServerName(d.ID, d.Members[0]): f}})
+	}
+}
+
+func TestServersDecideAvailability(t *testing.T) {
+	layout := func(groups string) *host.Figures {
+		l, err := shards.Parse(`{"groups":[{"id":0}` + groups + `]}`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &host.Figures{Shards: l}
+	}
+	follower := func(link string) *host.Figures {
+		return &host.Figures{Info: map[string]string{"master_link_status": link}}
+	}
+	const led, leaderless = `,{"id":1,"slots":[{}],"leader":"a"}`, `,{"id":2,"slots":[{}]}`
+	for name, one := range map[string]struct {
+		status      state.Status
+		first, then *host.Figures
+		unavailable bool
+	}{
+		"primary":          {status: state.Active, first: layout(led)},
+		"follower":         {status: state.Active, first: follower("up")},
+		"election":         {status: state.Active, first: layout(leaderless), then: layout(led)},
+		"slow reply":       {status: state.Active, then: layout(led)},
+		"creation":         {status: state.Pending},
+		"deletion":         {status: state.Deleting},
+		"no server":        {status: state.Active, unavailable: true},
+		"no shards":        {status: state.Active, first: layout(""), unavailable: true},
+		"cut-off follower": {status: state.Active, first: follower("down"), unavailable: true},
+		"one shard of two": {status: state.Changing, first: layout(led + leaderless), unavailable: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &state.Database{ID: 1, Status: one.status}
+			o, report := surveyed(t, d, 3)
+			report(one.first)
+			if one.then != nil {
+				defer time.AfterFunc(2*time.Second, func() { report(one.then) }).Stop()
+			}
+			if why := o.Unserved(t.Context(), o.Cluster.Load().State(), d); (why != "") != one.unavailable {
+				t.Errorf("%s: got %q, want unavailable: %v", name, why, one.unavailable)
+			}
+		})
+	}
+}
+
+// TestServerWithoutManager checks that the database's own server counts while its manager restarts.
+func TestServerWithoutManager(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	d := &state.Database{ID: 1, Members: []*state.Member{{Machine: 1}}, Wanted: state.Wanted{Port: l.Addr().(*net.TCPAddr).Port}}
+	s := &state.State{Machines: map[int]*state.Machine{1: {Address: "127.0.0.1"}}}
+	now := &Survey{Serving: map[int]bool{1: true}}
+	if !now.available(t.Context(), s, d) {
+		t.Error("the database is unavailable although its server runs")
+	}
+	l.Close()
+	if now.available(t.Context(), s, d) {
+		t.Error("the database is available although only the system server runs")
+	}
+}
+
+// TestSlowServers checks servers that miss the report's timeout because they wait for a frozen peer.
+func TestSlowServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &state.Database{ID: 1, Status: state.Active}
+		o, _ := surveyed(t, d, 3)
+		o.Machines.(*controltest.Machines).Answer = func(*state.Database, *state.Member, []any) (string, error) {
+			return `{"groups":[{"id":1,"slots":[{}],"leader":"a"}]}`, nil
+		}
+		if why := o.Unserved(t.Context(), o.Cluster.Load().State(), d); why != "" {
+			t.Error(why)
+		}
+	})
+}
