@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -18,8 +19,15 @@ func (c *Client) Remove(ctx context.Context, node int, wait bool, percent func(i
 	return c.awaitDrain(ctx, node, percent, func(v *View) bool { return v.Nodes[node] == nil })
 }
 
+// progressing matches the reasons with which package control describes a step that finishes without
+// intervention. The API has only this text to distinguish them from obstacles.
+var progressing = regexp.MustCompile(`^(the witness on node \d+ is loading|waiting for all replicas` +
+	`|node \d+ (has \d+% of|is becoming|is deleting|has not reported)|syncing data|synced \d+%|draining node` +
+	`|(starting|stopping|removing|upgrading) the replica|rolling upgrade|failing over` +
+	`|resharding|merging its shards|moving the primaries)`)
+
 // Maintain turns a machine's maintenance mode on or off. If on and wait are set, it waits until
-// every database has either moved off the machine or reported why it has not. stays lists those
+// every database has either moved off the machine or reported why it cannot. stays lists those
 // reasons.
 func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent func(int, string)) (stays string, err error) {
 	if !on {
@@ -32,7 +40,7 @@ func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent 
 		why, moving := []string{}, false
 		for _, d := range v.Databases {
 			if v.has(node, d.ID) {
-				moving = moving || d.Reason == ""
+				moving = moving || d.Reason == "" || progressing.MatchString(d.Reason) && !d.unavailable()
 				why = append(why, fmt.Sprintf("%s has not moved yet: %s", d.Name, d.Reason))
 			}
 		}
