@@ -181,10 +181,8 @@ func (b *Databases) movePorts(ctx context.Context, s *state.State, d *state.Data
 		if is[0] == "[port "+strconv.Itoa(s.Machines[member.Machine].Port(d.Wanted.Port))+"]" {
 			continue
 		}
-		for _, port := range []int{d.Wanted.Port, d.Wanted.Port + state.LinkPorts} {
-			if taken := b.Machines.Taken(ctx, []int{member.Machine}, port); taken != "" {
-				return Later(taken)
-			}
+		if taken := b.Machines.Taken(ctx, []int{member.Machine}, d.Wanted.Port); taken != "" {
+			return Later(taken)
 		}
 		if err := b.Machines.Restart(ctx, member.Machine, state.ServerName(d.ID, member)); err != nil {
 			return err

@@ -32,7 +32,7 @@ type Machines interface {
 	// none.
 	Look(ctx context.Context, figures bool) map[int]*host.Report
 	// Taken describes on which machine a port is unavailable and why, or returns "" if it is free
-	// on all.
+	// on all. It also checks the corresponding port for connections between members.
 	Taken(ctx context.Context, machines []int, port int) string
 	// Restart restarts a server on a machine.
 	Restart(ctx context.Context, machine int, server string) error

@@ -125,10 +125,8 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 		if why := q.checkReachable(ctx, s, f, id); why != "" {
 			return nil, adopt.Refuse("%s", why)
 		}
-		for _, port := range []int{d.PortOf(member), d.PortOf(member) + state.LinkPorts} {
-			if taken := q.Machines.Taken(ctx, []int{id}, port); taken != "" {
-				return nil, state.Invalid("port_unavailable", "%s", taken)
-			}
+		if taken := q.Machines.Taken(ctx, []int{id}, d.PortOf(member)); taken != "" {
+			return nil, state.Invalid("port_unavailable", "%s", taken)
 		}
 		// A new replica needed at most 1.6 times the data size, measured with 1 GB of data.
 		if free, needs := q.free(id), f.Used+f.Used*3/5; free > 0 && free < needs {
