@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/manager/access"
 	"github.com/quorate/quorate/manager/actions"
 	"github.com/quorate/quorate/manager/backups/plan"
+	"github.com/quorate/quorate/manager/place"
 	"github.com/quorate/quorate/manager/route"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/system"
@@ -74,6 +75,7 @@ func (a *handlers) restore(r *route.Request) (any, error) {
 		if err := actions.CheckStored(s, settingsOf(wanted)); err != nil {
 			return nil, err
 		}
+		placeOn(s, made, Home(s, d.ID, a.Up), a.Up)
 		record := &plan.Record{Restore: wanted}
 		return nil, record.Store(s, made.ID)
 	})
@@ -81,6 +83,26 @@ func (a *handlers) restore(r *route.Request) (any, error) {
 		return nil, err
 	}
 	return map[string]any{"uid": made.ID, "name": made.Wanted.Name, "action_uid": made.Action}, nil
+}
+
+// placeOn places a new database again, with a full replica on home, the machine whose directory
+// holds the backups. If that does not fit, the placement stays, because the directory may be shared.
+func placeOn(s *state.State, d *state.Database, home int, up func(machine int) bool) {
+	if at := d.MemberOn(home); home == 0 || at != nil && !at.Witness {
+		return
+	}
+	before := d.Members
+	d.Members = nil
+	if first, _ := place.Members(s, d, func(id int) bool { return id == home }); len(first) > 0 {
+		s.AddMember(d, home)
+		if others, problem := place.Members(s, d, up); problem == nil {
+			for _, id := range others {
+				s.AddMember(d, id)
+			}
+			return
+		}
+	}
+	d.Members = before
 }
 
 // refuse returns an error if the settings or a listing of the location show that a restore would

@@ -78,6 +78,18 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 			// Cluster clients route by key, so default to one shard per machine.
 			made.Wanted.Shards = len(machines)
 		}
+		s.Databases[made.ID] = made
+		var happened []system.Event
+		if !try {
+			var err error
+			if happened, err = applyAlso(s, made, []system.Event{{Type: events.DatabaseCreated, Database: made.ID, Text: want.Name}}, also); err != nil {
+				return nil, err
+			}
+		}
+		machines = nil // a hook may have moved the members
+		for _, member := range made.Members {
+			machines = append(machines, member.Machine)
+		}
 		if taken := q.Machines.Taken(ctx, machines, port); taken != "" {
 			if w.Port != 0 || len(occupied) > 100 {
 				return nil, state.Invalid("port_unavailable", "%s", taken)
@@ -85,11 +97,7 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 			occupied[port] = true
 			return nil, errOccupied
 		}
-		s.Databases[made.ID] = made
-		if try {
-			return nil, nil
-		}
-		return applyAlso(s, made, []system.Event{{Type: events.DatabaseCreated, Database: made.ID, Text: want.Name}}, also)
+		return happened, nil
 	}
 	s, err := q.Cluster.Load().Change(ctx, who, create)
 	for errors.Is(err, errOccupied) {
