@@ -63,6 +63,7 @@ func (a *handlers) restore(r *route.Request) (any, error) {
 		return nil, err
 	}
 	w := d.Wanted
+	w.Directives = a.directives(r.Context(), d)
 	w.Region = state.Region{} // the restored data differs from that of the regions
 	if w.Name, w.Port, w.AnyPort, w.Adopted = in.Name, 0, true, false; w.Name == "" {
 		w.Name = unusedName(a.State(), d.Wanted.Name+"-restored")
