@@ -12,7 +12,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// This file supplies the feature levels that limit ACL rules (security/levels.go).
+// This file tells package security which feature level introduced each command. The level is the
+// version of behavior that all nodes support. ACL rules must not name a newer command, because a
+// node on an older release would then deny the user everything (security/levels.go).
 
 // sessionCommandLevels lists the connection and server commands that the first release lacked, by
 // the level of the first release that has them. A container stands for its subcommands. These

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// The log archive keeps each shard's Raft entries in a backup location, for point-in-time restores.
+// A restore point in it records which entries were committed at a given time.
+
 // Checkpoint is a node's statement of how far the archive reaches. It shows that an idle shard had
 // no writes while others had, and that the newest log file is not missing. One file for each node
 // costs one request; a restore point in each idle shard's log would cost one for each shard.

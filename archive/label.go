@@ -12,6 +12,9 @@ import (
 	"slices"
 )
 
+// The log archive stores snapshots (bases) and log files of each shard for point-in-time restores,
+// optionally encrypted with age. This file checks that they are intact and have no gaps.
+//
 // A label is a small unencrypted file beside each base and log file. It lets a server, which has no
 // secret key, check what it has written. A checksum inside the file would save a request, but age
 // allows no trailing data, and its header cannot carry a checksum of its own MAC.

@@ -13,6 +13,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
+// This file encodes the log files of the log archive, which a point-in-time restore replays. They
+// hold one shard's Raft entries, and restore points that give its commit index at a certain time.
+//
 // A log file is zstd-compressed text, so that an operator can read it with standard tools:
 //
 //	#archive 1

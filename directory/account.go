@@ -9,6 +9,9 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
+// This file supports LDAP logins whose configured user template is an Active Directory account name
+// instead of a distinguished name (DN).
+//
 // Active Directory accepts two more kinds of name in a bind: alice@corp.example and CORP\alice. They
 // are not DNs, so reading the user's groups requires a search for the entry. The "Who am I?"
 // operation is no alternative, because Active Directory answers it with CORP\alice again.

@@ -15,6 +15,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file copies the definitions of search indexes (FT.CREATE) from an external Redis server that
+// this server replicates with REPLICAOF.
+//
 // Redis stores index definitions in its RDB file in an undocumented layout, so a full synchronization
 // reads them with commands. Later changes arrive in the stream. Both enter the log in the same entry
 // as the replication offset, so a new primary neither misses nor repeats one.

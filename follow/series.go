@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// When this server replicates an external Redis (REPLICAOF), a new time series must get the same
+// retention and duplicate policy on both, or their samples would differ.
+//
 // Redis replicates TS.* commands without the defaults from its configuration, which this server does
 // not have. They are added as options to each command that can create a series.
 

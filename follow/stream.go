@@ -15,6 +15,9 @@ import (
 	"github.com/quorate/quorate/internal/indexedit"
 )
 
+// With REPLICAOF, this server can replicate an external Redis-compatible server, the source. The
+// source's commands wait in a buffer (the spool) until the shard's primary can commit them.
+//
 // This file turns the source's replication stream into Raft entries. One goroutine parses commands
 // into the next batch while another commits the previous one, so the batch size adapts to the speed
 // of the log. A batch never ends inside a transaction.

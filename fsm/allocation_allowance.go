@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file refuses writes that would exhaust the memory of the process. All replicas must refuse
+// the same writes, so they use a budget in the log entry, the allowance, and not their own free
+// memory.
+//
 // The primary's check of Machine.Demand sees neither the commands of a script, nor what earlier
 // commands of the entry do to a key. Under a memory limit, it therefore also logs its free memory:
 //

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file keeps values that grow in large steps, such as Bloom filters, within maxmemory and the
+// free memory. A command reserves the bytes before it allocates them (WriteCall.Reserve), and all
+// replicas must give it the same answer.
+//
 // Some allocations cannot be predicted when a command is proposed: whether BF.ADD doubles a filter
 // depends on the commands that are logged before it. Command.Needs would miss those in a pipeline.
 // Instead, the primary starts an entry that may reserve memory with the line

@@ -2,6 +2,11 @@ package fsm
 
 import "github.com/quorate/quorate/slots/hashslot"
 
+// This file estimates the memory that a transaction will allocate, so that it can be refused before
+// it exhausts the process. Every replica compares the estimate with the allowance, a budget that
+// the primary puts in the log entry. A savepoint keeps the old values, so that writes can be
+// undone.
+//
 // A transaction cannot be refused halfway, so its needs are estimated before it begins. That fails if
 // one command builds on the result of another. Such a transaction gets a savepoint, and each command is
 // checked against the actual data. Predicting the intermediate results errs in both directions, and a

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file holds a shard's state for change capture (CHANGES CREATE), which lets clients follow
+// the writes to selected keys. The changes of one operation form an item, which waits in the
+// shard's outbox until the stream's shard has it. If items may have been lost, a new epoch begins,
+// and a reset entry tells the clients to read the keys again.
+//
 // A capture is a stream that the server fills with changes; docs/changes.md states the guarantees.
 // Two sources for its entries were considered:
 //

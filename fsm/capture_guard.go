@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
+// A capture (CHANGES CREATE) records the changes to selected keys in a stream. Clients must not add
+// to that stream, or use it to read keys that their ACL rules forbid. Writes to the keys must also
+// stop while the outbox, the shard's queue of undelivered changes, is full.
+//
 // This file refuses commands on account of captures. Permissions are checked here and not in the
 // session, because the session's node may not know a capture yet, or may have no replica at all.
 

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// A capture (CHANGES CREATE) records the changes to selected keys in a stream. Each shard queues
+// its changes as items in an outbox until the stream's shard has them. The definitions are in the
+// catalog, whose master is in slot 0 and of which every shard has a copy.
+
 // Primaries drive captures with two internal commands, whose last argument is binary:
 //
 //	#CAPTURES message        changes the catalog or an outbox

@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file manages the streams from which clients read captured changes (CHANGES CREATE). The
+// catalog lists the definitions of all captures. A stream's position records which changes it has
+// received from each shard, so that none is appended twice.
+//
 // A capture's stream is an ordinary key with two hidden keys in its slot: a mark that holds the
 // definition, and its capture.Position. The mark decides whether a key is such a stream, because the
 // shard's copy of the catalog may be ahead of its keys or behind them.

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// A capture (CHANGES CREATE) collects changes from all shards in one stream. A key's changes must
+// stay in order even if a cross-shard transaction or slot migration takes the key to another shard.
+// The sender therefore attaches a vector, which identifies the changes that are still undelivered,
+// and the receiver's later changes wait for those.
+//
 // This file has what captures add to keys that pass between shards. The coordinating shard records a
 // whole cross-shard transaction, and its participants record nothing.
 
@@ -48,7 +53,7 @@ func (c Captures) hearNotes(keys []HeldKey) {
 // annotate adds the notes to locked keys.
 //
 // The facts are the definition of each capture stream, and the state of each stand-in that might
-// expire at the coordinating shard.
+// expire at the coordinating shard. A stand-in is sent in place of a value that is not needed.
 func (c Captures) annotate(lent *Loan, offers []Offer) {
 	var facts []byte
 	for i, h := range lent.Keys {

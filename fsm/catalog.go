@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// Change captures (CHANGES CREATE) and search indexes (FT.CREATE) cover keys in every shard. This
+// file makes the shards agree on their definitions.
+//
 // The catalog holds the definitions that all shards need. It could be stored in the control group,
 // but a single node has none, and regions do not share it. Instead:
 //

@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// Changes to the definitions of search indexes and captures are logged as binary messages. This
+// file lets an operator see them as commands, such as FT.DROPINDEX or CHANGES CREATE.
+//
 // SetIndexes carries only the resulting list, which does not show what was dropped. The equivalent
 // commands therefore follow it, for "quorate log dump". No release reads them when it applies the
 // message, so they need no feature level.

@@ -18,8 +18,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file replaces the data of several nodes or shards with an RDB file, as an atomic restore
-// (fsm/staging.go).
+// This file replaces a running server's data with an RDB file, for DEBUG RELOAD NOSAVE. It uses an
+// atomic restore (fsm/staging.go), so that a failure leaves no mix of old and new data. Each shard
+// first receives its keys through its Raft log and keeps them on disk (staging). One commit then
+// deletes the old data in all shards, and they load the new keys.
 
 // stagedLoad is one such restore. It implements staging.Client.
 type stagedLoad struct {

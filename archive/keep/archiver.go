@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file coordinates a node's uploads to the log archive, from which the data can be restored to
+// a point in time. For each shard, an uploader (the type leader) sends snapshots (bases), Raft
+// entries and restore points to the backup location (Target). A restore point, or moment, records
+// the commit index at a given time.
+
 // An archiver does this node's work for one Target. It polls the local replicas, records their
 // restore points, and runs a leader for each shard of which this node is the primary. It also runs
 // the integrity checks and writes the node's checkpoint.

@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// This file detects lost or damaged files in the log archive before a point-in-time restore needs
+// them. Restoring a shard takes a snapshot (a base) and an unbroken chain of log files after it. A
+// label holds a file's checksums, and a leader is the uploader of one shard.
+//
 // A check lists the archive and follows each shard's files back from the newest log file to a base.
 // It reads a file when it first sees it, when the listing shows a change, and once a day. A broken
 // chain is repaired with a new base: the lost entries may have left the Raft log long ago.

@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// A short command such as SUNIONSTORE can allocate more memory than the process has.
+// Command.Allocates estimates the bytes in advance, so that the command can be refused.
+//
 // This file has the Allocates functions of commands that combine sets or sorted sets. A write must
 // have its destination as the first argument. The estimates decide whether a logged write runs, so
 // changing them needs a feature level.

@@ -6,7 +6,9 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// These are the functions for Command.Merge.
+// A read without keys, such as DBSIZE, KEYS or RANDOMKEY, may run on several shards. These
+// functions for Command.Merge combine the shards' RESP replies into the one that the client
+// expects.
 
 // MergeSum adds integers.
 func MergeSum(w *resp.Writer, replies [][]byte) { w.Int(sumOfHeads(replies)) }

@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// In an active-active database, several regions write the same keys. They merge them by element,
+// such as a hash field or set member, using conflict-free replicated data types (CRDTs).
+//
 // This file defines the binary encoding of CRDT elements, for both replication and local storage.
 // Numbers are uvarints. Lists, shown in brackets, and byte strings are prefixed with their length:
 //

@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// In an active-active database, regions increment a counter concurrently, and all must arrive at
+// the same sum.
+//
 // This file implements counter arithmetic on exact decimal strings, which are rounded only for
 // clients. With floating point, the result would depend on the order of the additions, and a reset
 // could leave a remainder. The empty string means 0.

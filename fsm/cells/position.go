@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
+// In an active-active database, regions insert into a list concurrently. Indexes would shift, so
+// each element gets a position that sorts the same way in every region.
+//
 // This file generates the position identifiers of the list CRDT. List elements are ordered by
 // comparing their positions as bytes.
 //

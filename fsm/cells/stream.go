@@ -6,6 +6,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// In an active-active database, regions merge concurrent writes to a key by dividing its value into
+// named elements, each of which is a conflict-free replicated data type (CRDT).
+//
 // This file names the CRDT elements of a stream. There is one for each entry, one for each consumer
 // group, and an unnamed one that lets an empty stream exist. Only entries have values.
 

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// This file has the commands that change or list definitions.
+// This file has the FT.* commands that create, alter, drop and list search indexes and their
+// aliases. The handlers parse arguments and write replies, and node.Queries does the work.
 
 // mayGrow returns an error if the server cannot take another index or field.
 func (c *call) mayGrow() error {

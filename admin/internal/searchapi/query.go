@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// This file has the commands that read an index.
+// This file has the commands that read a search index, such as FT.SEARCH, FT.AGGREGATE and
+// FT.CURSOR. node.Queries runs a query on all shards, and the handlers format the merged result.
 
 func searchIndex(c *call) error {
 	t := c.target()

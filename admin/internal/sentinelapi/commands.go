@@ -19,6 +19,10 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// Raft elects the primary, but many clients ask a Redis Sentinel for its address. Quorate answers
+// them from inside a data node (Embedded) or as a standalone Sentinel (Process). A service is one
+// monitored server.
+//
 // This file has the SENTINEL subcommands that Embedded and Process share. The replies match those
 // of redis-server 7.0.15 --sentinel. The subcommands that change settings are in embedded_config.go
 // and process_config.go.

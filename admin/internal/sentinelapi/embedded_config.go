@@ -11,6 +11,8 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// An Embedded lets a data node answer as a Redis Sentinel, so that clients can find the primary.
+//
 // This file has the configuration subcommands of an Embedded. The nodes elect their leader by their
 // own rules, and an operator must not be led to believe that these have changed. A change is
 // therefore refused with a reason, unless it requests the value that is already in effect.

@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file lets a data node serve clients that ask a Redis Sentinel for the primary. They connect
+// to the node's HTTP port, which defaults to Sentinel's port.
+//
 // Sentinel clients on the HTTP port get ordinary transport sessions, with a table of Sentinel
 // commands only and with small buffers. Protected mode, users and passwords are the same as on the
 // client port. Client libraries have a separate setting for that password (sentinel_password).

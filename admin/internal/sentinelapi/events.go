@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file translates a change of Raft leader into the Pub/Sub events by which clients of Redis
+// Sentinel learn of a failover.
+//
 // Events have the wording and order of Redis Sentinel. Programs wait for +switch-master, and
 // operators recognize a failover by the events around it. Quorate publishes all of those that are
 // true here: which node is down, which was elected, and in which term.

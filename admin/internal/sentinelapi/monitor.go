@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file monitors the nodes of one server (a service), to tell clients of Redis Sentinel which
+// node is the primary and which nodes are down. Raft, not this code, elects the primary.
+//
 // A service pings each other node once a second, and less often while nothing changes. It checks
 // the slot map and the Raft leader ten times a second during changes, and otherwise once. Each
 // difference from the previous check becomes an event.

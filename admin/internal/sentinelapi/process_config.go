@@ -15,6 +15,9 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// A Process is a standalone replacement for Redis Sentinel. It joins each monitored server as a
+// witness, a node that votes but serves no data, and keeps its settings in sentinel.conf.
+//
 // This file has the configuration subcommands of a Process. Each saves its change before it
 // replies. The checks, their order and their texts match redis-server 7.0.15.
 

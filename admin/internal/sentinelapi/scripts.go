@@ -14,6 +14,9 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file runs the operator's programs for a standalone Sentinel: notification-script after an
+// event that needs attention, and client-reconfig-script after a change of primary.
+//
 // Notification and reconfiguration scripts run as in Redis: without a shell, in order, and up to a
 // concurrency limit. A script is killed after a minute, and is retried if it dies from a signal or
 // exits with 1.

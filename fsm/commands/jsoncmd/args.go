@@ -12,6 +12,8 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file parses the arguments that JSON.* commands share: paths, JSON values and array indexes.
+//
 // If a parsing function of this file returns false, it has written the error reply.
 
 // A path is a parsed path argument.

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file reads JSON documents in RedisJSON's older encoding, so that RDB files and DUMP payloads
+// that use it can be loaded. Quorate itself writes documents as text.
+
 // Version 0 of the encoding lists a document's nodes in preorder. Each has an item with its type and,
 // unless it is null, one with its value or its number of children. The decoder converts the nodes to
 // text instead of building values, so that jsondoc.Parse makes all checks of the structure.

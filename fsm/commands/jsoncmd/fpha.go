@@ -10,6 +10,8 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
+// JSON.SET with FPHA lets a client choose the precision of arrays of numbers, from FP16 to FP64.
+//
 // The option FPHA rounds the floating-point arrays of a value, which are then stored as text like all
 // others. A binary array would be smaller, but the RDB encoding has no place for its type.
 

@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
+// This file estimates the memory of JSON writes, so that one that would exhaust the process can be
+// refused in advance. A path such as $..a can match, and so change, many places in a document.
+//
 // A write to many matches allocates a multiple of its arguments. Counting the matches costs an extra
 // evaluation of the path, so that is skipped for short values, which the step budget bounds.
 

@@ -5,6 +5,9 @@ import (
 	"github.com/quorate/quorate/fsm/jsondoc"
 )
 
+// This file writes JSON values as replies, either compact or with the INDENT, NEWLINE and SPACE
+// options of JSON.GET.
+//
 // Text is measured first, and then written straight into the reply. Printing to a buffer would take
 // one pass, but would allocate for a reply that turns out to be too large.
 

@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// A rebuild is a series of commands that recreates a JSON document. "quorate restore" uses it for
+// documents that are too large for RESTORE, and may repeat a command after a failover.
+//
 // Each command of a rebuild may run twice. Members are therefore added with JSON.MSET, and each
 // JSON.ARRAPPEND is followed by a JSON.ARRTRIM. JSON.MERGE would need fewer arguments, but drops nulls.
 // A string is always sent whole, because no command undoes a repeated JSON.STRAPPEND.

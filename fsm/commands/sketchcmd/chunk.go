@@ -16,6 +16,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements SCANDUMP and LOADCHUNK, which copy a sketch (a probabilistic value such as a
+// Bloom filter) in chunks. "quorate restore" also uses LOADCHUNK for values too large for RESTORE.
+//
 // A chunk of SCANDUMP is chunkMagic, a checksum, and the header or a block of the body (stream.go).
 // The header has the iterator 1, and a block has 1 plus the offset of its end. The checksum also
 // covers the iterator and the type's ID, which includes the version of the encoding.

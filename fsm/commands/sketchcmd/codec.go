@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file encodes and decodes sketches (probabilistic values such as Bloom filters) for snapshots
+// and other RDB data. The header holds a sketch's parameters, and the body holds its arrays.
+
 // encodingVersion identifies this layout: a string with the header, a string for each block of the
 // body, and the total size of the blocks. A single string for the body would make the decoder hold
 // the value twice.

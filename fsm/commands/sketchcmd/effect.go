@@ -6,6 +6,9 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 )
 
+// The effect of a write is the command that append-only files, Redis replicas and secondary regions
+// receive. This file builds it for writes that add several items to a probabilistic value.
+//
 // As in Redis, each item of a command such as BF.MADD succeeds or fails separately. A failed item
 // changes nothing, and is left out of the effect: the receiver may have the memory that was refused
 // here, and a secondary region takes any error for a sign that its data differs.

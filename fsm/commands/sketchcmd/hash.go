@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file chooses the hash function of a new sketch, such as a Bloom filter. There are two:
+// Quorate's earlier one, and that of Redis, which lets the value move to a Redis server. The choice
+// depends on the feature level, the version of behavior that all nodes support.
+//
 // New values use Redis's hash from rules.RedisModules on. Regions may be at different levels, but
 // must agree on the hash: an item that is a false positive has no effect, so a filter with another
 // hash would miss it. Between regions, a command such as BF.ADD therefore always creates a value

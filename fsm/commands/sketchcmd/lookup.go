@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file finds the sketch (the probabilistic value) at a key for the BF, CF, CMS, TOPK and
+// TDIGEST commands, and checks that it has the right type and is completely loaded.
+//
 // A lookup that returns false has written the error. For a missing key that is optional, it returns
 // a nil sketch and true.
 

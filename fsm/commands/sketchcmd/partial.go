@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 )
 
+// A large sketch, such as a Bloom filter, is restored by a series of LOADCHUNK commands. This file
+// has the value that its key holds in the meantime.
+//
 // Commands refuse a value until LOADCHUNK has delivered all of it. Creating an empty filter and
 // filling it in would be simpler, but a lost chunk would then cause false negatives without an
 // error.

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 )
 
+// This file serializes sketches (probabilistic values such as Bloom filters) for RDB files and for
+// the chunks of SCANDUMP. A sketch's fields are its parameters and counts, and its sections are its
+// arrays.
+//
 // Files and chunks both carry a sketch as a header and a body. The header is a sequence of varints:
 // the number of fields, the fields, and the size of each section. The body is all sections in
 // order.

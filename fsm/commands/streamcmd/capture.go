@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// A change capture (CHANGES CREATE) is a stream that the server fills with the changes to selected
+// keys. This file keeps XREAD and XREADGROUP from skipping trimmed changes silently. A reset is an
+// entry that tells the client to read the keys again.
+//
 // Readers of a change capture get a reset in place of entries that they have missed. Such a stream
 // loses entries only at its start, and its MaxDeletedID is the last one that was trimmed.
 

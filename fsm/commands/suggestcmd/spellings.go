@@ -2,6 +2,9 @@ package suggestcmd
 
 import "strings"
 
+// FT.SUGGET finds autocomplete suggestions by prefix, regardless of case. The dictionary is a tree
+// that is sorted by the lower-case form of its entries.
+//
 // Lower case does not equate "ß" with "ss", or "ς" with "σ". The stored order of entries depends on
 // it, so a lookup tries each spelling of its prefix instead.
 

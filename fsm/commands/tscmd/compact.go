@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/timeseries"
 )
 
+// A compaction rule (TS.CREATERULE) aggregates the samples of a source series into a destination
+// series. This file updates the destinations when the source is written. The command does not name
+// them, and they may be locked or in another shard, so it may have to request them and run again.
+//
 // A write obtains all destinations before it changes the source, so it updates all of them or fails.
 // It does not check the user's permissions for them, because TS.CREATERULE checked both keys.
 

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// Time series commands have two dialects: from feature level rules.SeriesAsInRedis on, they parse
+// arguments and treat NaN as Redis does. This file selects the dialect for a write, which may be
+// replayed from an append-only file, a replicated server or another region.
+//
 // A replayed command must mean what it meant to its sender. The senders that have the earlier hash
 // for sketches also have the earlier dialect. They include all other regions, whose levels are not
 // known. If the dialects disagree about a write, those regions get its outcome as TS._APPLY.

@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements TS.QUERYINDEX, TS.MGET, TS.MRANGE and TS.MREVRANGE inside a shard's state
+// machine. They select time series by label instead of by key.
+//
 // A query by label runs here only in a script, or in a transaction that writes, where it must see the
 // state at its position. Otherwise, the server command of the same name runs (package admin), which
 // covers all shards and does not delay writes.

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/timeseries"
 )
 
+// This file preserves the compaction rules (TS.CREATERULE) of a time series that is renamed. A
+// rule's source and destination each store the other's key (their links), and the rule applies only
+// while they agree.
+//
 // RENAME writes the new name into both ends of each rule, and then moves the series. Its effects have
 // the same order. A replayed RENAME therefore finds no links that are valid at the old key, and needs
 // no third key, which a secondary region may hold in another shard.

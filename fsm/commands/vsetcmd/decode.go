@@ -1,5 +1,8 @@
 package vsetcmd
 
+// This file decodes a vector set (VADD, VSIM) from an RDB file or DUMP payload. The HNSW graph for
+// similarity search, whose parameters are M and EF, is not loaded but built again.
+//
 // One decoder reads two layouts. That of Redis was established from the DUMP payloads of 8.8:
 //
 //	          Quorate                          Redis

@@ -6,6 +6,9 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/fmath"
 )
 
+// This file computes the bits and hashes that a Bloom filter needs for a requested capacity and
+// error rate (BF.RESERVE). A full filter grows by adding a sub-filter, called a layer.
+//
 // A filter's false positive rate is at most the sum of its layers' rates. The usual series, 1/2 +
 // 1/4 + 1/8 and so on, approaches the configured rate, so that chance pushes many filters above it.
 // It also makes every layer cost one more hash than the one before. Here, the first layer gets 1/2

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
 )
 
+// A count-min sketch (the CMS.* commands) estimates how often each item has occurred, in fixed
+// memory. An item hashes to one counter in each row of a table, and the smallest is its estimate.
+// The hash is either Redis's, or the one that Quorate used earlier.
+//
 // An increment raises the item's counter in every row. Raising only the smallest ones (conservative
 // update) would lower the error, but a merge could then not subtract one sketch from another.
 //

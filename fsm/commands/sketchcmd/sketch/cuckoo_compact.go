@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// A cuckoo filter grows by adding sub-filters (layers), which cost memory and slow down lookups.
+// After deletions, compaction (CF.COMPACT) moves fingerprints to older layers, so that newer ones
+// can be freed.
+//
 // A filter with Redis's hash is compacted when Redis would do so, to stay equal to a Redis that
 // gets the same commands. Large filters, and those with the earlier hash, are compacted only on
 // request, because a single deletion would stall the shard for as long as it takes to scan them.

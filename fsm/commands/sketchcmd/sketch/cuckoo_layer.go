@@ -7,8 +7,13 @@ import (
 	"github.com/quorate/quorate/internal/murmur"
 )
 
-// An insertion chooses the fingerprints to move from the item's hash. Random numbers from the log
-// entry would also keep replicas equal, but the command could then not serve as its own effect.
+// This file implements one sub-filter (layer) of a cuckoo filter, for the CF.* commands. An item is
+// stored as a one-byte fingerprint in one of two buckets. If both are full, other fingerprints move
+// to their alternate buckets.
+//
+// The item's hash decides which fingerprints move. Random numbers from the log entry would also
+// keep replicas equal, but replaying the command from an append-only file or in another region
+// would then give a different filter.
 
 const (
 	emptySlot = 0

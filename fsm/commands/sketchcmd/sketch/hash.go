@@ -6,6 +6,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
+// This file has Quorate's own hash, which maps an item to its bits, buckets or counters in a
+// probabilistic value such as a Bloom filter. Values with the option RedisHash use Redis's instead.
+//
 // An item is hashed once, and the 128 bits seed a generator that yields all its positions. Double
 // hashing (a + i*b modulo the size) would save the mixing, but in a small array two items too often
 // share all positions, which breaks low error rates.

@@ -2,6 +2,9 @@ package sketch
 
 import "github.com/quorate/quorate/internal/murmur"
 
+// Sketches, such as Bloom filters, hash each item to positions in an array. This file selects
+// between Quorate's own hash and Redis's, and records the choice in the stored form (the image).
+//
 // A sketch with the option RedisHash puts each item where Redis 8 puts it, so that the value can
 // move between the servers. A sketch cannot list its items, so it keeps its hash for life.
 

@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// Sketches, such as Bloom filters, can be imported from and exported to Redis, which stores them
+// differently. Quorate's own stored form is an image: numeric fields and byte arrays (sections).
+//
 // The files redis_*.go convert sketches from and to the layouts that Redis 8.8 was observed to use.
 // Each reader builds an image, so that the type's Open function validates values from both sources.
 

@@ -2,6 +2,10 @@ package sketch
 
 import "math"
 
+// A t-digest (Dunning and Ertl) estimates quantiles from centroids, each of which is the mean and
+// the number (weight) of nearby observations. This file merges neighboring centroids to bound the
+// memory. A node is a centroid or an observation that has not been merged yet.
+//
 // The paper limits centroids with scale functions: the arcsine (k1) is accurate near the median,
 // and the logarithm (k3) in the tails. We apply the limits of both, in the form of their
 // derivatives. These need only basic arithmetic, which is faster and gives the same result on all

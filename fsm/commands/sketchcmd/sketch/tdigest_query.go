@@ -7,6 +7,10 @@ import (
 	"weak"
 )
 
+// This file estimates quantiles, ranks and means for the TDIGEST.* commands. A t-digest stores
+// nodes: centroids, which summarize nearby observations by their mean and number (weight), and
+// recent observations that have not been compressed into centroids yet.
+//
 // Queries compress a copy of the nodes. Compressing in place would speed up the next query, but a
 // read runs on only one replica, and must not change the value. Instead, the copy is cached, and
 // after a write, only the new observations need sorting.

@@ -6,8 +6,13 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
 )
 
+// This file implements the value of the TOPK.* commands, which tracks the most frequent items
+// without counting all of them. Items compete for the buckets of a table: a collision may lower
+// (decay) a bucket's count, and the new item takes the bucket when that reaches zero.
+//
 // Counts decay at random, and the generator's state is part of the value. Random numbers from the
-// log entry would also keep replicas equal, but an effect would then have to list every bucket.
+// log entry would also keep replicas equal, but append-only files and other regions would then
+// need every changed bucket instead of the command.
 
 // MaxK limits the items that a Top-K sketch lists.
 const MaxK = 100_000

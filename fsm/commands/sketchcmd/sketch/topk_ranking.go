@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
 )
 
+// This file keeps the list of a Top-K sketch's k most frequent items (TOPK.LIST). It is a min-heap,
+// so that a new item can replace the least frequent one. Clones of a sketch share the list.
+//
 // The first write after a clone copies the whole heap and its index, but not the items. A
 // persistent tree would avoid that, but it would slow down every write, and k is usually small.
 
