@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file finds the keys that a script uses without declaring them. Those in other shards must be
+// locked and transferred first, so a run that lacks one is rolled back and retried with it.
+//
 // A script that needs the value of one undeclared key to reach the next reveals one key per run
 // (undeclared_keys.go), so n keys would take n runs. A dry run finds them all at once: the client's node runs
 // the script on a private machine, which fetches a copy of each key when the script first uses it.

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// Probabilistic values ("sketches"), such as Bloom filters, hash their items as Redis does, except
+// at the feature level of release 0.7.0. This file selects that earlier hash for commands that come
+// from such a server, through its append-only files or its replication stream (the "feed").
+//
 // A server does not propagate an item that its filter already seems to have. Whoever repeats its commands
 // must therefore create filters with the same hash, or would miss such items. Append-only files reveal the
 // hash in their base, and a followed server is asked for its level. The feed restarts if the hash changes.

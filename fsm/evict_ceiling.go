@@ -1,5 +1,8 @@
 package fsm
 
+// When memory usage exceeds maxmemory, the primary evicts keys through log entries. This file
+// decides how long clients' commands wait for that.
+//
 // One entry evicts a limited number of keys, so a lowered limit or a large write can leave work for
 // many entries. Commands then wait only until the usage is below a ceiling, which follows the usage
 // down to the limit. If that takes too long, the ceiling rises, and the next wait may be twice as long.

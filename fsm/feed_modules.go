@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// The feed is the sequence of commands ("effects") that Redis replicas and append-only files
+// receive. This file translates the effects on types such as Bloom filters and time series, which
+// Quorate encodes differently from Redis's modules.
+//
 // From rules.RedisModules on, the feed exports the effects on a type with a keyspace.RedisCodec in
 // a form that Redis's module understands. Other regions have already received the original.
 //

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// The feed is the sequence of commands ("effects") that Redis replicas and append-only files
+// receive, so Redis must be able to read the RESTORE payloads in it.
+//
 // Some effects replace a whole value, such as the write-back of a cross-shard transaction. Their
 // payloads have the format that shards exchange, which for some streams and hashes is not that of
 // Redis 7.0. They are converted here, after other regions have received the original.

@@ -6,6 +6,9 @@ import (
 	"github.com/quorate/quorate/fsm/script"
 )
 
+// An exported RDB file or a backup combines several shards, each with its own copy of the Lua
+// function libraries (FUNCTION LOAD). This file merges those copies into one set.
+//
 // The shards of one file can have different function libraries: their snapshots are not
 // simultaneous, a shard without slots receives no changes, and in cluster mode each primary is
 // updated separately. A file that named a library or a function twice could not be loaded at all.

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// A cross-shard transaction runs in one coordinating shard, after the other shards ("participants")
+// have locked and transferred their keys. If another node is that shard's primary, the client's
+// node forwards the commands with those keys, and gets the outcome back.
+//
 // This file handles the parts of a forwarded batch (forward.go) that belong to a cross-shard
 // transaction.
 

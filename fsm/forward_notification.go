@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// A session observes its commands while they run, for example to register reads for CLIENT
+// TRACKING, or to show a script's commands in MONITOR. If the commands are forwarded to the shard's
+// primary on another node, this file carries those observations back to the session.
+
 // Notification records the calls of a forwarded batch's hooks, which belong to a session on another
 // node. Op.Before reports that a tracked read has begun, and Op.Nested reports the commands of a
 // script. The records return with the replies, and Unit.Notify replays them. It is safe for

@@ -16,6 +16,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file backs up and restores the server's own metadata, which is stored as keys in a hidden
+// database. ONCE keeps a command's reply there, so that a retry does not run it again. Leases keep
+// the last fencing token that each slot has issued.
+//
 // A backup has two kinds of hidden keys. The replies of ONCE must agree with the data, or a retry would
 // run twice or never. The last fencing tokens keep new tokens from falling.
 

@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file expires leases (LEASE ACQUIRE) that were not renewed within their TTL. Holders rely on
+// that time, so a clock that jumps, or a new primary's clock, must not end a lease early.
+//
 // Leases expire by a replicated counter of milliseconds, not by the wall clock. While there are
 // leases, each entry starts with a reading of the primary's monotonic clock (store/lease_clock.go):
 //

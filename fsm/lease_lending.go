@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file handles leases (LEASE ACQUIRE), and the attached keys that are deleted with them, while
+// a cross-shard transaction has locked them. Each has a "mark": a hidden key with the lease's token
+// and deadline, or with the name of the lease to which the key is attached.
+//
 // In a cross-shard transaction, marks stay with their shard, which updates them at write-back.
 // Sending a mark with each key would work too, but would cost every transaction more.
 //

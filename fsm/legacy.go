@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// A node that forwards an operation must learn whether to retry it, for example because its script
+// needs keys of another shard. Result carries that status, but during a rolling upgrade the other
+// side may not support it.
+//
 // Releases up to 0.7.0 have no Result, and recognize each status by the text of its reply. This file
 // translates for their nodes and regions, and keeps the exported functions that they used.
 

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file makes FLUSHDB, SWAPDB and similar commands atomic across shards. In a cross-shard
+// transaction, the participants lock their keys and transfer them to a coordinating shard, which
+// runs the commands and sends each participant a write-back with its changes.
+//
 // An operation that changes all shards, such as a transaction with FLUSHDB, is an ordinary cross-shard
 // transaction. In each participant, it also locks one hidden key that stands for all keys. This is the
 // durable form of the lock in store/all_keys_lock.go. Every path that checks key locks respects it.

@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file applies backpressure to cross-shard transactions. The coordinating shard commits one,
+// and keeps the new values of the other shards ("participants") as pending write-backs until they
+// have arrived. An entry's allowance is the memory budget that the primary has logged with it.
+//
 // A participant cannot refuse a write-back, and each one is in memory several times on its way. Under a
 // memory limit, the coordinating shard therefore rejects transactions with TxAgain while its pending
 // write-backs to their participants are large. Their nodes retry them (node/lending/pacing.go).

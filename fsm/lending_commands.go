@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// After a cross-shard transaction commits, its coordinating shard sends each other shard
+// ("participant") a write-back with the changes to its keys. This file sends changes as commands,
+// so that large values need not travel. They are in a "note": metadata encoded as a hidden key.
+//
 // A write-back can contain commands as well as values. The participant runs them once, in the entry
 // that unlocks its keys, with the time and the feature level of the commit. It refuses none of them,
 // because it has stated its refusals with the lock. There are three sources of such commands:

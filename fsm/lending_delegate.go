@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// A cross-shard transaction normally transfers all values to its coordinating shard. To avoid
+// copying a large value, its own shard (a "participant") can keep it. The commands on it are then
+// delegated: the participant runs them after the commit, in the write-back that unlocks its keys.
+//
 // If a participant has kept the values of some keys, the transaction ends with
 //
 //	#delegate <participant> <commands>    the position of its #loan, and the commands for its write-back

@@ -4,6 +4,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// For a cross-shard command such as LMOVE, a shard sends only an excerpt of a collection: the
+// elements that the command can reach, as declared by its Extents. The changed excerpt cannot
+// replace the value, so that shard gets the effects instead, as commands that repeat the change.
+//
 // A command with Extents runs at the coordinating shard on excerpts of its values. Its effects each
 // concern one key, or can be split, so they go to wherever that key's value is.
 

@@ -14,6 +14,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// In a cross-shard transaction, participants send their values to the coordinating shard, and get
+// the new ones in a write-back. Applying a large value in one log entry would stall the receiver.
+//
 // This file transfers large values between a participant and the coordinating shard in parts, as
 // slot migration does (migration_large_values.go). Each part has its own log entry, with a RESTORE after
 //

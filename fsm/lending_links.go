@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// In a cross-shard transaction, a participating shard may keep a large value instead of
+// transferring it, and run the commands on it after the commit ("delegation"). This file handles
+// values that link to other keys, as a time series does to the destinations of its compaction
+// rules.
+//
 // A value with links (linked_keys.go) can stay with its participant only together with the keys that
 // it links to, because a delegated command cannot request them. A participant reports those that a
 // transaction has not locked, and the transaction begins again with them. They must share a slot,

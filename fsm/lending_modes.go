@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// In a cross-shard transaction, participants lock their keys and transfer them to the coordinating
+// shard. This file keeps a script from writing a key that is locked only for reading, and from
+// reading a stand-in: the dummy that replaces a value which no command was expected to need.
+//
 // A participant may lock a key only for reading, and may send a stand-in for its value. The coordinator
 // chooses that from the declared keys, but a script can use any transferred key. So each key has a
 // mode, and an access that exceeds it counts as one to a missing key: the operation requests it again.

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file lets pipelined scripts with keys in several shards commit together, instead of one by
+// one. They must still run in order, and stop after one changes an "awaited" key, on which a client
+// is blocked, so that this client is served before the next script.
+//
 // One client's pipelined cross-shard scripts share their key locks and their entry, like the
 // transactions of several clients (lending_batch.go). Two lines before #run keep their order:
 //

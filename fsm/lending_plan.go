@@ -7,6 +7,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// A cross-shard operation runs in one coordinating shard, to which the other shards
+// ("participants") transfer their values. That is avoidable if no command reads a value (NoValue),
+// if commands reach only some elements (Extents), or if the participant can run them itself after
+// the commit (MayStay, or "delegation"). Links are keys that a value names, as a time series names
+// its destinations.
+//
 // This file decides, from the commands alone, which values of a cross-shard operation need not travel.
 // The participant has the last word, because it knows the values (lending_prepare.go).
 

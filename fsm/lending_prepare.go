@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// In a cross-shard transaction, each participant locks its keys for the coordinating shard, and
+// later gets a write-back with the changes. To avoid copying a large value, it may send only an
+// excerpt, or nothing, and get commands back. It cannot refuse those after the commit, so it states
+// its refusals now, in a "note": metadata encoded as a hidden key.
+//
 // This file has a participant's choice of what it sends for each locked key. The choice is in no entry
 // of its own log. It travels as a note among the keys, so the coordinating shard logs it.
 

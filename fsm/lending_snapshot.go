@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// A replica that starts from a snapshot must be able to finish the cross-shard transactions in
+// progress. It needs the locks on its keys, the new values that it still owes other shards
+// ("write-backs"), and the IDs of decided transactions, which expire by a logical clock ("ticks").
+//
 // A snapshot stores the state of cross-shard transactions in one binary auxiliary field. Numbers
 // are uvarints, byte strings start with their length, and lists with their count:
 //

@@ -15,6 +15,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// A cross-shard transaction has three steps: the participants lock and transfer ("lend") their
+// keys, the coordinating shard runs the commands, and write-backs return the new values and unlock
+// the keys. Each step is logged, so that a new primary can finish the transaction.
+
 // These internal commands record cross-shard transactions in the log. <home> is the coordinating
 // shard, <group> a participant, and <number> a lock number, which is never 0.
 //

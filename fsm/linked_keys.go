@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file gives commands the keys that routing cannot foresee. For example, TS.ADD also writes to
+// the time series that hold aggregates of its key. If such a key is unavailable, the write is
+// rolled back, and retried with that key.
+//
 // A linked key is named by a value instead of an argument, like the destination of a compaction rule.
 // It is usually available, because it shares the slot of that value. If it is locked or in another
 // shard, the write requests it as a script does (undeclared_keys.go).

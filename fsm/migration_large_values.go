@@ -11,7 +11,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file migrates large values in parts, one per chunk.
+// Slot migration copies keys to another shard in chunks while clients still write, and finally
+// "seals" the slots, which stops serving them. This file migrates large values in parts, one per
+// chunk.
 //
 // The target shard assembles the value under a hidden key (keyspace.Aside) in the same slot, so it
 // is included in snapshots and purged with the slot. The last part moves it to its real key. If the

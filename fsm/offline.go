@@ -1,5 +1,10 @@
 package fsm
 
+// Log exports and point-in-time restores replay a shard's log, and may stop in the middle of a
+// protocol. A cross-shard transaction may have locked keys whose new values (the "write-back") are
+// still in another shard. A slot migration may have sealed slots, which hides their keys, or an
+// atomic restore may be half loaded. A file of that state would have outdated or missing keys.
+
 // Complete ends what was under way in a machine that a tool has replayed, so that its keys can be written
 // to a file. Locked keys get the write-backs in owed, or else stay as they were. Sealed slots are served
 // again, and a committed restore is loaded. It reports whether there was anything to do.

@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// ONCE makes a write safe to retry: it runs the wrapped commands once, and stores their reply for
+// later attempts with the same ID. This file limits the memory of that reply.
+//
 // Every replica builds the reply of ONCE, because it is stored. A reply can be far larger than the
 // data, so from rules.BoundedReplies on, a replica stops building one that is too long to be stored,
 // unless it has a client and the memory for it. What is stored must not depend on that choice.

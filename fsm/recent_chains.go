@@ -1,5 +1,9 @@
 package fsm
 
+// Each replica keeps a rolling digest ("chain") of the entries that it has applied and the keys
+// that they changed. Comparing it with the primary's digest at the same index reveals a replica
+// whose state has diverged.
+
 // recentChains holds the rolling digests after the last entries. An entry names the digest of the
 // state that its proposer had, which is some entries old if several were in flight. The digests
 // serve only to detect divergence, and are not stored in snapshots.

@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// Regions replicate their writes as deltas, each with one log entry's changes to one hash slot. A
+// transaction can produce several, and clients of the receiving region must see all or none.
+//
 // This file applies bundles. A bundle holds deltas from another region that must become visible
 // atomically in several shards. It runs as a cross-shard transaction (package node/lending) that
 // begins with

@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// In an active-active database, another region may have renewed a TTL that has just run out here.
+// This file delays the deletion until no such renewal can still arrive.
+//
 // Where all regions write, expired keys and hash fields are first hidden and later deleted;
 // converge/expiry.go has the design. Only a shard's primary knows what has arrived from the other
 // regions, so it logs that with a line among those of region_apply.go:

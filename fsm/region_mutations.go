@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// To merge concurrent writes, the regions of an active-active database must know which elements a
+// command has changed, and how: two increments add up, whereas two assignments conflict. A mutation
+// record states that. A command's "effects" are the commands that a Redis replica would receive.
+//
 // This file collects mutation records (converge.Deed), which commands produce if several regions
 // write.
 //

@@ -15,6 +15,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// Regions replicate their writes as deltas, each with one log entry's changes ("effects") to one
+// hash slot. Deltas can arrive separately, so the receiver must know which ones form a transaction.
+//
 // This file assigns transaction tags (pieces.Bond). If an operation writes several slots, their
 // deltas get a common tag, so that other regions apply them atomically (region_bundles.go). All
 // such operations of an entry share one tag. A cross-shard transaction has its own, which is sent

@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// Redis and Valkey servers can replicate Quorate: they load an RDB file, and then apply a stream of
+// commands ("effects"). A replica that could not understand some of the data must be refused.
+//
 // This file finds what a replica must support, beyond Redis 7.0, to load a file or apply an effect.
 //
 // The answer follows from the type registry and the command table: only Quorate understands a

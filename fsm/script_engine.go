@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// There are two Lua engines: gopher-lua below the feature level rules.LuaEngine, and Quorate's own
+// from then on. Old log entries must keep their effect, so both remain. This file switches a shard
+// to the new one during an upgrade.
+//
 // A script runs on the Lua engine of its log entry. The names and flags of functions come from the
 // engine of the shard's level, which only rises, so that a replica that replays the log and one
 // that restores a snapshot list the same functions.

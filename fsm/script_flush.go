@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file lets scripts call FLUSHALL, FLUSHDB and SWAPDB, which must affect all shards although a
+// script runs in only one.
+//
 // On a server with several shards, the first attempt of a script that changes all keys ends before anything
 // has changed, with the status NeedsAllShards. Its sender then locks all keys (lending_all_keys.go).
 //

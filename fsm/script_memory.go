@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file keeps the caching, compiling and running of Lua scripts from exhausting the process's
+// memory. Replicas must decide alike, so logged commands are checked against the "allowance": a
+// memory budget that the primary logs with the entry.
+//
 // Under a memory limit, loaded scripts and libraries count like data. EVAL works without the cache, so
 // it uses only a small part of the free memory. Evicting scripts instead would break clients that rely on
 // EVALSHA in a transaction, and replicas do not know which ones reads have used.

@@ -6,6 +6,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file copies cached Lua scripts to the target of a slot migration, so that EVALSHA keeps
+// working when shards are added or removed.
+//
 // EVAL caches a script only in the shard that runs it, and EVALSHA fetches it from there. A shard
 // that gives away its last slots may be removed, so it sends its script cache along with them. A
 // new shard gets it too, because a transaction that is rerouted there cannot fetch a script.

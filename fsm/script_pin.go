@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// A script that uses undeclared keys of other shards is rolled back, and retried with those keys.
+// If it keeps needing more, its node takes the lock on all keys ("holds" all shards). This file
+// makes the retries repeatable. A shard's "script time" is what TIME returns in its scripts.
+//
 // A script may derive undeclared keys from TIME, math.random or SPOP. Each run would then want other
 // keys than the one before. So once all shards are held for such a script, its runs are pinned:
 //

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// An atomic restore first collects a backup's data in a temporary file on each replica (the
+// "spool"), and then replaces the shard's keys with it (staging.go). This file saves its progress
+// in Raft snapshots, so that a replica which starts from one can continue the restore.
+//
 // A snapshot has the state of restores in one auxiliary field, if there has been any. Further fields hold
 // the part of the spool that is not loaded yet.
 

@@ -15,7 +15,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file has the last two steps of an atomic restore (staging.go). The decision is
+// An atomic restore replaces the data of all shards with a backup, or changes nothing. Each shard
+// first stages its part in a temporary file, the "spool" (staging.go). This file has the last two
+// steps: one cross-shard transaction deletes the old data (the "switch"), and each shard then loads
+// its spool. The decision is
 //
 //	#switch <id> <shards> <trim>    trim is 1 if the streams of captures must make room
 //

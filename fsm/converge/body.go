@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file encodes what the regions of an active-active database send each other: a delta, with
+// one log entry's changes to a hash slot, or a copy of the whole slot for a region that has missed
+// deltas. Both carry CRDT elements ("cells") with their timestamps, which the receiver merges.
+
 // The body of a delta or slot copy is a sequence of records, encoded with cells.Writer. Each starts
 // with one of these kinds and a database number. The first timestamp is encoded relative to that of
 // the delta, or to 0 in a copy.

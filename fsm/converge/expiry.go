@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file expires keys and hash fields in an active-active database, where one region may renew a
+// TTL just before it runs out in another. A "cell" is a CRDT element, such as a hash field, and its
+// "mark" is the metadata that is stored for it.
+//
 // With Slot.DefersExpiry, EXPIRE and its relatives write only a deadline, so a concurrent removal
 // stays in effect. Expiry must then not be a removal itself, or it would delete a key that another
 // region has just renewed. A key or hash field therefore expires in two steps:

@@ -8,7 +8,9 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// This file replicates the progress of stream consumer groups.
+// This file replicates the progress of stream consumer groups between the regions of an
+// active-active database, so that a region does not deliver an entry once it knows that another has
+// processed it.
 //
 // A group is "done" with an entry that is neither above its last delivered ID nor pending. An entry
 // that is done in one region becomes done in all: deltas list such entries, and a slot copy implies

@@ -12,10 +12,12 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// This file replicates lists. The position identifiers of a list's elements (see cells.Place) are
-// stored in a parallel metadata list, at the same indexes, so pushes and pops stay cheap. A list
-// that predates active-active replication, or was too large for a delta when it was written, gets
-// its position list on its first change.
+// This file replicates lists between the regions of an active-active database. Concurrent edits
+// shift indexes, so regions identify each element ("cell") by a permanent position, which is stored
+// with its CRDT metadata ("mark"). The position identifiers of a list's elements (see cells.Place)
+// are stored in a parallel metadata list, at the same indexes, so pushes and pops stay cheap. A
+// list that predates active-active replication, or was too large for a delta when it was written,
+// gets its position list on its first change.
 
 // item encodes an item of the position list: the element's position and its mark.
 func (k *key) item(c *cells.Cell) []byte {

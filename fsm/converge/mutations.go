@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// In an active-active database, commands change the ordinary keyspace and leave mutation records.
+// At the end of a log entry, the elements that these name get timestamps, and are encoded for the
+// other regions. This file defines the records, and summarizes them by key.
+
 // mutationKind is the type of a mutation record. A record names what a command changed, and holds
 // only what cannot be read from the keyspace at the end of the log entry. A rollback can therefore
 // simply discard records, and a cross-shard transaction sends them with the key's write-back.

@@ -10,7 +10,9 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// This file contains the read-only scans of a slot: full copies, obsolete metadata and conflicts.
+// This file contains the read-only scans of a hash slot in an active-active database. They copy the
+// slot for a region that has missed changes, find CRDT metadata that is no longer needed, and list
+// the values that lost to concurrent writes in other regions.
 
 // Copy encodes all keys of the slot for a region with version vector seen. For versions that the
 // region has seen, it includes only the timestamps.

@@ -9,7 +9,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// This file makes the result of a merge visible ("shows" it) by running ordinary commands.
+// In an active-active database, another region's writes are merged with a key's local CRDT elements
+// ("cells"). This file makes the result visible ("shows" it) by running ordinary commands, so that
+// WATCH, keyspace notifications, blocked clients and Redis replicas observe it like any other
+// write.
 
 // run runs a command with the key as its first argument, and reloads the key. It ignores errors:
 // callers pass valid arguments, and must inspect k.value if the command can still fail.

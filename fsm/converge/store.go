@@ -5,6 +5,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// To merge concurrent writes, an active-active database keeps timestamps for each element ("cell")
+// of a key, and the values that clients do not see. They are stored in the hidden metadata
+// database. A key's header has default timestamps, so only elements that differ need a record.
+//
 // This file writes a key's CRDT metadata: its header and its per-element records (marks). The
 // keyspace must be updated first, because marks omit the values that it holds.
 

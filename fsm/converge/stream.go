@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// This file replicates streams. Entries and consumer groups are CRDT elements. The groups' progress
-// (see groups.go) and the stream's counters are not: they are sent as the stream's "state", a dump
-// without entries.
+// This file replicates streams between the regions of an active-active database. Entries and
+// consumer groups are CRDT elements. The groups' progress (see groups.go) and the stream's counters
+// are not: they are sent as the stream's "state", a dump without entries.
 //
 // If a whole stream is new to a region, the region adopts that state unchanged. A stream that only
 // its primary region may write is therefore identical everywhere, including pending entries: each

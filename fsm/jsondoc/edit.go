@@ -2,6 +2,10 @@ package jsondoc
 
 import "math"
 
+// This file replaces, adds and deletes the children of JSON arrays and objects. Values are
+// immutable, so each method returns a new one. A small container is plain text, which is rewritten.
+// A large one is a B-tree, which shares its unchanged leaves with the result.
+//
 // These methods do not enforce MaxDepth or MaxSize. The caller must keep results below 2 GiB.
 
 // Update returns the container v with the children at the given positions replaced, in one pass.

@@ -6,6 +6,9 @@ import (
 	"sort"
 )
 
+// A large JSON object is a B-tree whose leaves hold its members as text. This file indexes the
+// members by name, so that a lookup need not scan every leaf.
+//
 // Members keep their order of insertion, so the tree cannot be sorted by name. Instead, members that
 // were added one after another form a group, and a persistent trie maps the hash of a name to its
 // group. Groups ascend from leaf to leaf, and the halves of a split leaf keep its group. An index of

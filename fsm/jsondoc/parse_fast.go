@@ -2,6 +2,9 @@ package jsondoc
 
 import "strings"
 
+// JSON is stored as canonical text: no white space, no duplicate names, and one spelling for each
+// string and number. Input that already has this form needs no conversion.
+//
 // Most clients send canonical text. This file recognizes the usual forms of it in one loop, whose state
 // stays in registers. Everything else, including all errors, is left to the parser.
 

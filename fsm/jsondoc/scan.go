@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// This file reads canonical text, which needs no validation.
+// This file finds members and values in stored JSON without decoding it. That text is canonical: it
+// has no white space, and one spelling for each string and number. It needs no further validation.
 
 // A run reads members that are separated by commas.
 type run struct {

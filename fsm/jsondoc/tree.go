@@ -2,6 +2,10 @@ package jsondoc
 
 import "slices"
 
+// This file stores a large JSON array or object as a persistent B-tree, whose leaves hold
+// consecutive members as text. A change copies one leaf and the nodes above it, instead of the
+// whole document.
+//
 // Nodes split when they overflow, but never merge. Instead, a tree is rebuilt when deletions have
 // left it sparse, which takes constant amortized time. Merging leaves would avoid that pause, but
 // would have to update the name index for each member that moves.

@@ -8,6 +8,9 @@ import (
 	"unicode/utf8"
 )
 
+// This file matches regular expressions for the operator =~ of JSONPath filters. The work counts
+// against the command's Budget of steps, which stops it at the same point on every replica.
+//
 // A match cannot be interrupted, so it is charged beforehand for its worst case: the size of the
 // program times the length of the subject. Patterns are compiled during evaluation, not with the
 // path, because they may come from the document.

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/jsondoc"
 )
 
+// This file replaces or deletes the values that a path selects in a document, for commands such as
+// JSON.SET and JSON.DEL.
+//
 // All matches are found first, and then replaced in one pass in document order. Replacing them one
 // by one would copy a container once for each match in it, and deletions would shift later matches.
 

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/internal/slab"
 )
 
+// Keys and small values are stored in blocks of slabs, outside the Go heap. After many deletions, a
+// few remaining blocks can keep a slab's memory from being returned to the system.
+//
 // Compaction moves keys and values out of sparse slabs. It changes only their addresses, so each replica
 // does it on its own. It pauses while a snapshot is open, because that shares the blocks.
 

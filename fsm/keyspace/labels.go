@@ -7,6 +7,8 @@ import (
 	"strings"
 )
 
+// This file lets queries such as TS.MRANGE find time series by label without scanning all keys.
+//
 // Each database indexes its objects by their labels. The index is derived from the values where their
 // memory is counted, so it follows loading, rollback, migration, FLUSHDB and SWAPDB. An Observer could
 // maintain it instead, but would have to watch all keys in order to notice the first label.

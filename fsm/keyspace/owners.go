@@ -2,6 +2,9 @@ package keyspace
 
 import "encoding/binary"
 
+// The server stores its own metadata as keys that clients cannot see. Their owner is a feature,
+// such as leases, or a user whose replies ONCE keeps for retries.
+//
 // Each key in the hidden metadata database (Aside) contains the ID of its owner, so that each owner
 // can have a memory quota. Usage is tracked on every change, which avoids scanning the database.
 

@@ -4,6 +4,9 @@ import (
 	"math"
 )
 
+// Background expiry deletes keys in the order of the expiry index, but only in the slots that the
+// shard currently serves.
+//
 // A key that has expired may have to stay for a while, because its slot is migrating. Such a key is
 // parked: it moves to the end of the expiry index so that it does not hide the keys behind it. The
 // key keeps its expiry time, and snapshots do not record that it is parked.

@@ -1,5 +1,9 @@
 package keyspace
 
+// A snapshot reads each slot through a SlotView, which preserves its earlier state while writes
+// continue. Keys and small values are in blocks outside the Go heap, which are freed explicitly.
+// This file keeps a block from being freed while a snapshot still needs it.
+//
 // A SlotView's copy of an entry refers to the entry's blocks. If the key gives one up, the views that
 // refer to it take it over until they are closed. All other blocks are freed as usual, so a snapshot
 // retains at most the data that it has not yet written, however long it takes.

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/internal/pin"
 )
 
+// This file lets a script or transaction roll back small writes to a long string without a copy of
+// the whole string.
+//
 // A Savepoint shares a long string until it is changed, and the change then copies all of it. For
 // SETBIT and the like, it instead records the bytes that they overwrite.
 

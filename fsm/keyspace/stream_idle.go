@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// This file finds the pending entries of a consumer group that have been idle longest. Pending
-// entries are sorted by ID, so that takes a full scan. Each group keeps a lower bound on their
-// delivery times, which avoids the scan in the usual case that none has been idle long enough. An
-// index by time would slow down every delivery.
+// This file finds the pending entries of a consumer group that have been idle longest, for the
+// CLAIM option of XREADGROUP. Pending entries are sorted by ID, so that takes a full scan. Each
+// group keeps a lower bound on their delivery times, which avoids the scan in the usual case that
+// none has been idle long enough. An index by time would slow down every delivery.
 
 // idleEntry is a candidate for the result of Idle.
 type idleEntry struct {

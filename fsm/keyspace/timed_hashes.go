@@ -1,5 +1,8 @@
 package keyspace
 
+// This file finds the hash with the next field to expire (HEXPIRE), so that background expiry need
+// not scan the keys. A key's entry is "open" from the start of a change until Keyspace.Settle.
+//
 // Each database has a heap of its hashes whose fields expire. A hash refers to its item. While the entry
 // is open, the keyspace holds the item instead, because the hash may be replaced or move to another key.
 //

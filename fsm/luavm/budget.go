@@ -2,6 +2,9 @@ package luavm
 
 import "sync/atomic"
 
+// This file limits the steps and memory of a Lua script, which could otherwise block its shard or
+// exhaust the process. Scripts run inside the replicated state machine.
+//
 // Every replica must stop a script at the same instruction. So charges depend only on the script
 // and its input: never on addresses, on the capacity of reused memory, or on earlier runs.
 

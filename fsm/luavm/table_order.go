@@ -1,5 +1,8 @@
 package luavm
 
+// This file defines the order in which next and pairs traverse a Lua table. It must be the same on
+// every replica.
+//
 // A traversal visits the array part, then the other number keys in the order in which Redis visits
 // them, and then all other keys in insertion order.
 //

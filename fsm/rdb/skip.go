@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file skips values that Quorate does not support in another server's RDB file, such as those
+// of unknown modules, so that the caller can report their keys and read the rest.
+//
 // Values have no length prefix, so a decoder can only skip one whose structure it knows.
 
 // typeArray is the array of Redis 8.8.

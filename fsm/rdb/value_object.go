@@ -7,7 +7,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// An object is stored as RDB type 7: its module ID, its items, and a zero.
+// This file encodes and decodes objects: values beyond Redis's six core types, such as JSON
+// documents and time series. Each type converts its content to and from items, which are tagged
+// numbers and strings. Like the value of a Redis module, an object is stored as RDB type 7: its
+// module ID, its items, and a zero.
 
 // objectChunk is the size in bytes of the chunks that are passed to and from an object's type.
 const objectChunk = 64 << 10

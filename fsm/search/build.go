@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file adds the existing keys to a search index that is new or has new fields. It works in
+// small background steps, so that clients can continue to write.
+//
 // All unfinished indexes of a database share one scan of its keys. An index that is defined during
 // a pass joins it, and stays for the next one. Restarting the pass instead would never finish while
 // clients keep creating indexes.

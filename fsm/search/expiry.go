@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
+// This file keeps expired keys and hash fields out of search results. A document is an indexed key,
+// its cells are its indexed values, and a Reader is one query's view of the index.
+//
 // What has expired stays in the index until the background work reaches it, and Readers hide it
 // meanwhile. They can hide documents and fields, but cannot add anything. So a document must be
 // reindexed before the next Reader opens if it may become valid, or change its FILTER result.

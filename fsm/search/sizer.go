@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file predicts the memory of search indexes without building them, so that a restore can
+// check whether a backup fits before it replaces the data.
+//
 // The memory of an index is the sum over its documents and over its distinct terms. A Sizer encodes every
 // document as the index would, but keeps only those sums.
 //

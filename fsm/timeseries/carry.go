@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// A compaction rule (TS.CREATERULE) aggregates each time bucket of a series into one sample of
+// another. Retention frees old chunks of samples, so a rule keeps a summary of those that it still
+// needs: its "carry".
+//
 // A bucket may be much longer than the retention. Before chunks are freed, each rule therefore adds
 // them to its carry. One is enough, because only one bucket with expired samples can still change.
 //

@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file encodes time series for snapshots and for transfers between shards. A chunk is a run of
+// consecutive samples, which is written as it is stored in memory.
+//
 // A series is stored as one string for its header, one for each chunk, and the number of chunks.
 // See redis.go for the layout that other servers get.
 

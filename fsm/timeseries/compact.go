@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// This file evaluates compaction rules (TS.CREATERULE), which downsample a source series: each time
+// bucket becomes one sample of a destination series. A bucket closes when a later one gets a
+// sample.
+//
 // A bucket is computed from the source when it closes or changes. With a running aggregate, a late
 // sample would replace its bucket with the aggregate of only the samples that retention has left.
 // See carry.go for how a rule remembers the others.

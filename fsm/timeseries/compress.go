@@ -5,6 +5,9 @@ import (
 	"math/bits"
 )
 
+// This file compresses the samples of a time series without loss, by encoding each one relative to
+// those before it.
+//
 // A timestamp is stored as the change of the interval. A value starts with one of these codes:
 //
 //	0      the previous value

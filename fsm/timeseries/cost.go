@@ -1,5 +1,9 @@
 package timeseries
 
+// This file estimates the work of writing to a time series, so that the step limit of a Lua script
+// covers it. A late sample rewrites its compressed chunk, and a compaction rule recomputes a
+// bucket.
+//
 // Costs are steps of a script's budget. They depend only on the chunks, which are equal on all
 // replicas.
 

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// A compaction rule (TS.CREATERULE) writes one sample for each time bucket of a series to a
+// destination series. This file builds excerpts: partial copies of a destination for cross-shard
+// transactions.
+//
 // A new sample changes only the buckets around it. If a destination is in another shard, a
 // transaction therefore gets its samples from there on, instead of its whole history.
 

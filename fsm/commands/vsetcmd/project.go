@@ -1,5 +1,8 @@
 package vsetcmd
 
+// This file implements the REDUCE option of VADD, which stores the vectors of a vector set with
+// fewer dimensions than clients send.
+//
 // The DUMP payloads of Redis 8.8 show that REDUCE multiplies by the first rows of a Hadamard
 // matrix, divided by the square root of the input dimension. The fast Walsh-Hadamard transform
 // computes the same product. A stored matrix could take gigabytes, and as many steps for each VADD.

@@ -1,5 +1,8 @@
 package vsetcmd
 
+// This file converts the vectors of a vector set (VADD, VSIM) to and from their stored form.
+// Quantization trades precision for memory: a component takes 32 bits, 8 bits or one.
+//
 // A vector is stored in the form that VEMB RAW returns: normalized, then quantized. In memory it is
 // padded with zeros, which change no distance. Without them, the last components would bypass the
 // SIMD kernels.

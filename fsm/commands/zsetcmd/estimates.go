@@ -5,7 +5,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// This file implements call.Command.Allocates for commands that select a part of one sorted set.
+// This file estimates the memory that ZRANGESTORE, ZRANDMEMBER and geo searches allocate for the
+// part of a sorted set that they select (call.Command.Allocates). A command that would not fit into
+// memory can then be refused before it runs.
 
 // largeZSet returns the sorted set at key and the average bytes of its members. It returns nil if no
 // part of the value can matter.

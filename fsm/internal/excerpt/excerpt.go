@@ -1,5 +1,9 @@
 // Package excerpt copies the part of a collection that some commands can reach.
 //
+// A command with keys in several shards runs in one of them, and the others send it their values.
+// With an excerpt, popping one element does not transfer the whole list. Each command declares what
+// it can reach as an extent (call.Extent).
+//
 // The commands of the given extents, run in any order, have the same replies and events on the excerpt
 // as on the whole value. In particular, they cannot empty an excerpt.
 package excerpt

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/number"
 )
 
+// This file builds the syntax nodes of Lua's operators, and evaluates ("folds") constant
+// expressions during parsing.
+//
 // Folding is visible to scripts: it decides which variable an error message names, and a function
 // keeps only one of the constants 0 and -0. So exactly the expressions that Redis folds are folded.
 

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file holds an index's synonym groups (FT.SYNUPDATE). A search for a word also matches the
+// other words of its groups.
+//
 // Queries expand synonyms. Indexing each word under its groups would make queries a little faster, but
 // every change to a group would then rebuild the index.
 
