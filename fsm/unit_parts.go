@@ -2,6 +2,10 @@ package fsm
 
 import "cmp"
 
+// A batch (Unit) holds consecutive operations of one client. They may belong to different shards,
+// and some may need another attempt, for example because their slot has moved or a script has used
+// a key of another shard. The client must still get exactly one reply for each.
+//
 // This file splits batches and discards the replies of failed attempts. TestPartFields checks that
 // it accounts for each field of Unit.
 

@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// If a script pushes to a key on which a client is blocked, as in BLPOP, that client must be served
+// before the next command runs. All replicas must then stop applying the log entry at the same
+// operation, and the primary proposes the rest again.
+//
 // Only the primary knows which clients are blocked, and only a script's run shows which keys it
 // changes. The primary therefore logs the keys on which clients are blocked:
 //

@@ -1,5 +1,8 @@
 package fsm
 
+// This file lets a client keep its place in the queue for a lease, which is a lock that expires
+// unless its holder renews it.
+//
 // An open connection does not prove that a client is alive, and each dead waiter that is granted a
 // lease keeps it for a full TTL. With LEASE ACQUIRE ... WAIT ... RESUME, a client waits for less
 // than a TTL, and replaces that wait before it times out. The waits of dead clients then all time

@@ -10,7 +10,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// ONCE and FENCE wrap other commands. Their own arguments are followed by one of these forms:
+// ONCE and FENCE wrap other commands. ONCE stores their reply under an ID, so that a retry does not
+// run them twice, and FENCE runs them only if the client still holds a lease. This file parses the
+// wrapped commands, finds their keys and runs them.
+//
+// The wrapper's own arguments are followed by one of these forms:
 //
 //	command [arg ...]
 //	EXEC n command [arg ...] n command [arg ...] ...    a transaction; n counts a command's words

@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// A compaction rule (TS.CREATERULE) downsamples a source series into a destination series, with one
+// aggregated sample for each time interval, or bucket.
+//
 // Both series record a compaction rule, and it applies only while they agree. So deleting, replacing
 // or expiring either key ends the rule, and no user can target a key without writing that
 // key. Redis instead updates the other series, which here may be locked or in another shard.

@@ -7,6 +7,8 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file parses the options and labels of TS.CREATE, TS.ALTER, TS.ADD, TS.INCRBY and TS.DECRBY.
+//
 // Redis searches all arguments for the first occurrence of each option, and separately takes all
 // pairs after LABELS as labels. Clients therefore send options on both sides of the labels. Here,
 // an option is recognized only in the place of a label's name, so that no key or value can be one.

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// This file implements GROUPBY ... REDUCE for TS.MRANGE and TS.MREVRANGE, which combines all series
+// with the same value of a label into one, such as their sum at each time.
+//
 // GROUPBY needs memory for its result, not for its input. Each shard reduces its series one by one,
 // in the order of their keys, and sends the states of each group as the rows of the group's first
 // series. The client's node combines them. In the earlier dialect, shards send all samples instead.

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file implements the option LATEST of TS.MGET, TS.MRANGE and TS.MREVRANGE. A compaction rule
+// downsamples a source series into a destination, but writes a time bucket only once it has closed.
+// LATEST also returns the value of the bucket that is still open.
+//
 // LATEST needs the open bucket of each destination's source, which may be in another shard. The
 // shards then report those rules, the client's node reads the buckets, and repeats the query with
 // them. Nothing is locked or transferred.

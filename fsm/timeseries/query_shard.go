@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file runs one shard's part of a query that selects series by label: TS.QUERYINDEX, TS.MGET,
+// TS.MRANGE or TS.MREVRANGE. The client's node merges the parts of all shards.
+//
 // A shard clones the matching series under its lock, and reads their samples without it. Releasing
 // the lock between series would shorten the pause, but could miss a series that is renamed meanwhile.
 

@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// Quorate stores series in its own encoding, so values that it exchanges with Redis, as in RDB
+// files, need a conversion.
+//
 // The files redis*.go convert series from and to the layouts that Redis 8.0 and 8.8 were observed
 // to use. Both directions keep the boundaries of chunks, on which the rounding of sums depends.
 

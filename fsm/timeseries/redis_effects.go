@@ -9,9 +9,14 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// Redis does not know TS._APPLY, and parses numbers and options differently. A replica discards a
-// command that fails, so each sample is sent in one fixed form with its resulting value. The
-// receiver then runs the rules itself, and the effects on the destinations overwrite its results.
+// This file translates effects, the commands that describe completed writes to a series, into
+// commands that a Redis replica can apply. If Effects returns nil, there is no translation, and the
+// receiver needs the whole series.
+//
+// Redis does not know the internal command TS._APPLY (replay.go), and parses numbers and options
+// differently. A replica discards a command that fails, so each sample is sent in one fixed form
+// with its resulting value. The receiver then runs the rules itself, and the effects on the
+// destinations overwrite its results.
 
 func (redisCodec) Effects(args [][]byte, e *keyspace.Entry) [][][]byte {
 	s, key, name := Of(e), args[1], strings.ToUpper(string(args[0]))

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file builds and runs TS._APPLY, an internal command that repeats a change to a series on
+// another server. A compaction rule makes one write change both a source series and its downsampled
+// destination.
+//
 // TS._APPLY changes exactly one series, and may be repeated. It carries the effects of writes that
 // involve a rule, and rebuilds large series. Replaying TS.ADD would run the rule again, but a secondary
 // region may hold the destination in another shard, or at another point in time.

@@ -2,6 +2,10 @@ package timeseries
 
 import "slices"
 
+// This file implements RETENTION: a sample expires once it is more than that period older than the
+// newest one. A compaction rule may still need expired samples to aggregate a time bucket, so it
+// keeps a summary of the freed ones, its carry (carry.go).
+//
 // Reads hide a sample as soon as it has expired, but writes free only whole chunks. Removing each
 // sample at once would rewrite the first chunk on every write.
 

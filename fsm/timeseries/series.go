@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// A series stores its samples in chunks, in order of time. New samples are appended to the last
+// chunk, the tail. The others are sealed (immutable), so a sample that arrives late replaces its
+// chunk.
+//
 // The chunks are a flat list, which a late sample copies. A tree would copy less, but the list has
 // only one pointer for 512 samples, and clones can share it without any bookkeeping.
 

@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/internal/headroom"
 )
 
+// This file sets the hard limits on the memory of results, such as replies that have not been sent
+// yet. Each client or request charges its results to a shared Budget through a Meter. A read that
+// does not fit can wait and run again, but a write cannot, so its reply may exceed the budget.
+//
 // Refusing a result that cannot be produced again loses it, so that is the last resort. It happens
 // only far above the budget's limit, or if the process is nearly out of memory.
 

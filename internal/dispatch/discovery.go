@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
+// A script may use keys that it has not declared. If one is in another shard, the script is rolled
+// back and requests the key, so that the next attempt can lock and transfer it. Scripts request the
+// results of commands such as KEYS and PUBSUB in the same way.
+//
 // This file supplies what scripts request. Each attempt reveals some of a script's undeclared keys,
 // and the search for the rest escalates in three stages:
 //

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// This file makes Go's garbage collector run before the process reaches its memory limit (that of
+// its container, or ulimit -v), where it would be killed or crash.
+//
 // The runtime's memory limit covers only its own memory. Keys, strings and vectors are outside the
 // heap, so that limit must fall as they grow. Otherwise, the garbage of reads alone can fill a
 // container that is half empty.

@@ -5,6 +5,10 @@ import (
 	"sync/atomic"
 )
 
+// This file counts stored data against the process's memory limit, and tells callers how close that
+// limit is. Its thresholds refer to the reserve, the memory that is kept free for small
+// allocations, which are not checked.
+//
 // Stored data can need more memory later than it has resident now: a string of zeros has no pages
 // until it is written, and a copy shares those of its source until either changes or the node
 // restarts. So the process counts as at least as large as the nominal size of its data.

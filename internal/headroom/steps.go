@@ -2,6 +2,10 @@ package headroom
 
 import "time"
 
+// This file keeps concurrent commands from exceeding the process's memory limit together. A step is
+// the run of one command. Allocations of less than Asking bytes are not checked in advance, and
+// rely on a reserve of free memory.
+//
 // The reserve covers one step below Asking, but not one for each shard and client at the same time.
 // So when memory is short, such steps take turns. Refusing them instead would fail commands that fit,
 // and is impossible once they are committed.

@@ -8,6 +8,10 @@ import (
 	"strings"
 )
 
+// This file decides whether the process can survive a panic in a request. If the stack has a
+// critical frame, a lock may still be held or shared state may be half changed, so Guard ends the
+// process.
+//
 // A frame is critical if its function may be between two steps that other goroutines must see
 // together. A function is critical from its first such step to its end, so the process also exits
 // for a panic after a lock was released.

@@ -1,5 +1,8 @@
 package slab
 
+// This file defragments an Arena, so that the memory of deleted keys returns to the system. An
+// arena allocates outside the Go heap, from slabs of 64 KiB that each hold blocks of one size.
+//
 // Freed blocks leave holes that only blocks of the same size can fill, and a slab returns to the system
 // only when it is empty. An arena therefore drains its sparse slabs: it stops allocating from them, and
 // its owner moves the blocks for which Draining is true.

@@ -1,5 +1,9 @@
 package vector
 
+// This file handles repeated vectors in the HNSW graph for nearest-neighbour search. A member is a
+// regular node of that graph, and a tombstone is a removed one that searches still traverse. The
+// beam is a search's bounded list of its best candidates.
+//
 // Identical vectors share one member, to which the others are chained. As separate members they
 // would fill each other's links and the beam of every search that comes near them.
 

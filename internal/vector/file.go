@@ -1,5 +1,9 @@
 package vector
 
+// This file writes and parses the saved form of an index's HNSW graph, so that a restart need not
+// link every vector again, which takes about a millisecond each. The graph's nodes are members, or
+// tombstones if their vector has been removed.
+//
 // A graph file names nodes by the hash of their vector, because IDs change with a restart. It omits
 // the vectors, which the caller already stores, and duplicates. All integers are little-endian.
 //

@@ -1,5 +1,9 @@
 package vector
 
+// Each vector of an index occupies a numbered slot. This file records the state of each slot, from
+// which a search learns which vectors exist, and which it must scan because the background worker
+// has not linked them into the HNSW graph yet.
+//
 // Sets of slots are atomic bitmaps, which a search can read without a lock. A list of pending IDs
 // would have to be copied under the lock, and after a restart it contains the whole index.
 

@@ -1,5 +1,9 @@
 package vector
 
+// This file holds the HNSW graph for approximate nearest-neighbour search: each node is a vector
+// that links to nearby ones, and ever sparser upper layers provide shortcuts. One background worker
+// changes the graph, while searches read it without a lock.
+//
 // A node's links in one layer are a fixed array that may have holes. A link keeps its position for
 // as long as it exists, so a concurrent search sees every link that is not being changed. In a
 // compact array with a length, a link could move behind the reader.

@@ -1,5 +1,8 @@
 package vector
 
+// This file has the portable kernels, the inner loops that compute the distance between two vectors
+// for a similarity search.
+//
 // Replicas on different processors must compute identical distances, so all kernels of a type
 // round in the same order. For floats of up to 32 bits, the term of element i is added to lane
 // i mod 32. The upper half of the lanes is then added to the lower half until four remain, which

@@ -1,5 +1,9 @@
 package vector
 
+// This file restores an index's HNSW graph from a saved file, which is faster than linking every
+// vector again. The caller first adds the vectors, which are then pending: searches scan them one
+// by one. The file may be outdated, so links to vectors that no longer exist must be repaired.
+//
 // Load validates the whole file before it changes anything, and keeps all vectors pending until
 // the graph is repaired, so concurrent searches stay exact. The repair is not left to Work, because
 // it needs the links of the missing nodes, which only the file has.

@@ -1,5 +1,8 @@
 package vector
 
+// This file allocates and frees segments, the blocks of memory in which an index stores its vectors
+// and their graph links (store.go).
+//
 // Large segments are anonymous memory mappings. On the Go heap, the collector would let garbage
 // grow in proportion to them. Package slab does not fit: its blocks are smaller than a typical
 // vector. Huge pages are not requested, since faulting one in can stall Add for milliseconds.

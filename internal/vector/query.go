@@ -1,5 +1,9 @@
 package vector
 
+// This file finds the vectors that are nearest to a query. A new vector is pending until a
+// background worker links it into the HNSW graph, so a search both scans the pending vectors and
+// traverses the graph.
+//
 // A search lists the pending vectors before it reads the graph, and the worker links a vector
 // before it clears the pending flag. In the opposite order, a vector could be in neither place.
 

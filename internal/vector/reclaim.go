@@ -1,5 +1,8 @@
 package vector
 
+// This file decides when the slot (the ID and memory) of a removed vector can be reused. Searches
+// hold no lock, so they may still be reading it.
+//
 // Slots are reclaimed by epochs. A slot that new searches cannot reach is retired, and becomes free
 // when all searches that might have seen it have ended. Reusing it at once would overwrite a vector
 // during a distance computation, or move a paused search to an unrelated part of the graph.

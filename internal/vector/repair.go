@@ -1,5 +1,9 @@
 package vector
 
+// Removing vectors from the HNSW graph breaks the paths along which searches reach the others. This
+// file gives the remaining nodes (members) new links in place of those to removed ones
+// (tombstones).
+//
 // A node that loses a few neighbours picks replacements among their neighbours, which costs a small
 // fraction of a search. A node that loses half or more searches the layer again, because its
 // surroundings may have become disconnected. So does any node in an upper layer, where a lost link

@@ -1,5 +1,9 @@
 package vector
 
+// This file lays out the memory of a vector index: its vectors, and their nodes in the HNSW search
+// graph. One writer adds vectors and one background worker links them, while searches read without
+// a lock.
+//
 // Each ID names a slot: a vector, a node record and the bottom-layer links. Slots lie in segments
 // that never move, whose capacity starts at 1 and doubles after every fourth segment. One growing
 // array would have to be copied under running searches, and segments of a fixed size would be too

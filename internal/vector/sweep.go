@@ -1,5 +1,9 @@
 package vector
 
+// This file takes removed vectors out of the HNSW search graph, whose regular nodes are called
+// members. A node can be retired, which releases its memory for reuse, only when nothing links to
+// it any more.
+//
 // A removed member becomes a tombstone, which searches traverse but do not return. Once there are
 // enough tombstones, a sweep visits every node, replaces its links to them, and then retires them.
 // Unlinking each node at once would need lists of inbound links, which double the graph's memory

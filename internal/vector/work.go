@@ -1,5 +1,9 @@
 package vector
 
+// Changing the HNSW search graph is slow, so Add and Remove only mark vectors as pending or
+// removed. This file updates the graph in the background. It links pending vectors, turns removed
+// ones into tombstones, and advances the sweep that unlinks those (sweep.go).
+
 // sweptPerLink is the number of nodes that a running sweep visits for each vector that is linked.
 // It bounds the tombstones that accumulate during a sweep. Giving the sweep strict priority would
 // leave new vectors pending for as long as it takes to visit the whole graph.

@@ -9,7 +9,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// answer is the primary's response to a forwarded batch. Its encoding is:
+// answer is the primary's response to a forwarded batch. A node forwards its client's commands to
+// the primary of the shard that has their keys, and gets back their replies and the state that the
+// client's session needs. Its encoding is:
 //
 //	u8       error code (see answerErrors)
 //	u8       flags and outcome

@@ -6,9 +6,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Below rules.AllKeysLock, the commands of a transaction with a command for all keys run one after another,
-// each at its own shards. If a shard fails meanwhile, what has run stays, and the client gets UNCERTAIN.
-// locked.go replaces this once all nodes are upgraded.
+// This file runs a MULTI transaction that contains a command for all shards, such as DBSIZE or
+// FLUSHDB, while the cluster must stay compatible with earlier releases. The caller has locked all
+// keys (hold.go).
+//
+// Below the feature level rules.AllKeysLock, the commands run one after another, each at its own
+// shards. If a shard fails meanwhile, what has run stays, and the client gets UNCERTAIN. locked.go
+// replaces this once all nodes are upgraded.
 
 func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 	// Unlike a derived writer, this one checks for memory before it grows.

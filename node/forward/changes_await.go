@@ -5,6 +5,10 @@ import (
 	"time"
 )
 
+// With CLIENT TRACKING, clients cache values, and get an invalidation when a key changes. A shard's
+// primary streams the changed keys as numbered notices to its subscribers, the nodes that have such
+// clients (changes.go). This file waits for their acknowledgements.
+//
 // A write is answered only after its invalidations are queued for the tracking clients of all
 // nodes. Otherwise the writer could tell such a client to look, and the client would use its cache.
 

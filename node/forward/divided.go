@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// A command is divisible if its arguments are independent groups, each with one key and one element
+// of the reply. This file splits such a command if its keys are in several shards.
+//
 // A divisible command, such as TS.MADD, runs as a pipeline with one command for each shard. A
 // cross-shard transaction would make it atomic, but transfers whole values: adding a sample would
 // take time in proportion to the size of all the series, and keep them locked meanwhile. A client

@@ -17,6 +17,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// FLUSHALL, SWAPDB, changes to functions, and transactions or scripts with a command such as DBSIZE
+// or KEYS must appear atomic, although each shard has its own log. Other clients' commands
+// therefore wait in all shards while such an operation runs.
+//
 // This file takes the lock on all keys (store/all_keys_lock.go) in every shard, which the code calls a hold.
 // The client's node locks the first shard before the others, so that two operations cannot deadlock. It
 // then checks that each slot is served by exactly one of them.

@@ -11,8 +11,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A transaction or script with a command for all keys runs under the lock on all keys (hold.go). This file
-// adds what it needs from the other shards, after which it is an ordinary operation with one commit.
+// A transaction or script with a command for all keys, such as DBSIZE, KEYS or FLUSHDB, must be
+// atomic across shards. It runs under the lock on all keys (hold.go), which makes other clients
+// wait. This file adds what it needs from the other shards: their answers to such reads and, if it
+// changes all keys, a lock in each shard's log. It is then an ordinary operation with one commit.
 //
 // The alternative is to send each command to its shards in turn, as broadcast_tx.go does for earlier
 // feature levels. No values travel then, but a failure leaves the transaction half done, and each command

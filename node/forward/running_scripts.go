@@ -25,7 +25,8 @@ const killTimeout = 2 * time.Second
 
 var functionKill = fsm.CommandOf("FUNCTION KILL")
 
-// whereItRuns asks all primaries, and returns the reply of the one that runs a script.
+// whereItRuns implements FUNCTION STATS. It asks all primaries, and prefers the reply of one that
+// runs a script. If the request to any shard fails, it discards all replies and returns the error.
 func (e *allGroups) whereItRuns(op *fsm.Op) ([]byte, error) {
 	return mostRelevant(e.each(e.groups(), *op))
 }

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
+// This file predicts the undeclared keys of pipelined scripts that run as one cross-shard batch
+// (scripts_batch.go). Keys of other shards must be locked in advance, so a script that uses an
+// unexpected one is rolled back, requests it, and runs again in another round.
+//
 // Scripts often name a new key after a counter: job:41, job:42 and so on. If consecutive calls of a
 // batch have requested such keys, the node sends the next batch with the following ones, which saves
 // the round that would discover them. As with scripts_patterns.go, a wrong guess only costs time.

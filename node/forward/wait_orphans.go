@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// A blocking command such as BLPOP is forwarded to the shard's primary, and waits there. Both that
+// primary and the client's node keep a record of the wait, and a lost message or a restart can
+// leave only one of them.
+//
 // A forwarded wait whose client is gone would consume the next element, and lose it. The primary
 // therefore periodically asks each node which of its waits it no longer knows, and ends those. The
 // question also shows which waits the primary still has, so the node gives up those that it omits.

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// ONCE makes a command or transaction safe to retry: a repeated call gets the stored reply. This
+// file handles the case that it wraps a command for all shards, such as FLUSHALL.
+//
 // A transaction under ONCE is one command, whose effect and reply are stored by one log entry. A
 // command for all shards takes several entries, so a retry could repeat a part of it. Such a
 // transaction is refused if there are several shards.

@@ -1,5 +1,9 @@
 package vectorset
 
+// This file keeps the HNSW index of a vector set (VADD, VSIM) up to date. The set's content is an
+// immutable tree. A write only makes its new tree the target, and a background worker applies the
+// difference to the index.
+//
 // The worker moves the index to a new version in three phases: it adds the new vectors, publishes
 // the version, and removes the old vectors. So the index always has every vector of the published
 // version, and a search can find out which were removed while it ran. A lock would be simpler, but

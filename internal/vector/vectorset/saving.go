@@ -1,5 +1,8 @@
 package vectorset
 
+// The HNSW search graph of a vector set is slow to build, so package store saves it in a file for
+// the next start. This file gives it access to the graphs, and a way to match files to sets.
+//
 // A saved graph is found by a signature of its set's vectors. The key would not do: it is unknown
 // while a set is decoded, and it changes with RENAME, COPY and SWAPDB. An ID inside the value would
 // make the payloads of equal sets differ.

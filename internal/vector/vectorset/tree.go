@@ -1,5 +1,9 @@
 package vectorset
 
+// This file stores the elements (named vectors) of a vector set. Versions of a set share most of
+// their nodes, so a clone takes constant time, and the worker that updates the search graph can
+// cheaply find what has changed.
+//
 // Elements lie in an immutable weight-balanced tree, ordered by name. A write copies one path. A
 // copy-on-write B-tree would be more compact, but the library's does not reveal which nodes two
 // versions share, and its Copy is not safe for concurrent readers.

@@ -1,5 +1,9 @@
 package vectorset
 
+// This file schedules the background workers that link new vectors into the HNSW search graphs of
+// vector sets, which is too slow to do during a write. A graph's backlog is the number of vectors
+// that are not linked yet.
+//
 // All graphs of the process share one queue, because a set that is being decoded belongs to no
 // shard yet. A program that runs no worker, such as a tool that replays a log, builds no graphs.
 

@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A capture records changes to keys in a stream that clients read (change data capture). Its
+// definition is in the catalog, whose master is in slot 0 and of which every shard has a copy. Each
+// shard keeps its changes in an outbox until they reach the stream, so the commands survey all
+// shards, and retry during elections and slot migrations.
+//
 // This file implements the subcommands of CHANGES. The text of each error is the reply to the client.
 
 // commandTimeout is how long each phase of a command is retried.

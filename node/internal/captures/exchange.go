@@ -10,7 +10,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file keeps the shards' copies of the catalog equal to its master; see fsm/catalog.go.
+// The catalog holds the definitions of search indexes and of captures, which record changes to keys
+// in a stream (CHANGES). Its master is a hidden key in slot 0, and every shard needs a copy to
+// index and record its own writes.
+//
+// This file keeps the shards' copies of the catalog equal to its master; see fsm/catalog.go. It
+// also activates a new capture once all shards have it.
 
 // catalogRole holds everything whose change calls for another exchange.
 type catalogRole struct {

@@ -13,7 +13,9 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// This file gives package queries access to the catalog.
+// This file lets package queries read and change the definitions of search indexes, for commands
+// such as FT.CREATE. They are stored with those of change captures in the catalog, which this
+// package distributes: its master is a hidden key in slot 0, and every shard has a copy.
 
 // Master returns a linearizable read of the catalog, and the error reply if indexes cannot be changed in
 // this region.

@@ -14,8 +14,10 @@ import (
 // machines, one clock that is an hour off has no effect. It provides timestamps that users refer to
 // later. No guarantee to clients depends on it.
 //
-// It can be ahead of the other nodes by one round trip, but is never behind them. An event that is
-// stamped with a time has therefore happened by that time.
+// With an even number of clocks, it uses the lower median. A reading of another node's clock can be
+// ahead of that clock by one round trip, but not behind it. The result can thus be behind
+// individual nodes, but not behind the median, so an event has happened by the agreed time with
+// which it is stamped.
 //
 // A node polls its peers every few seconds, and only while the clock is in use. In between, it
 // assumes that their clocks advance like its own. An unresponsive node keeps its last reading,

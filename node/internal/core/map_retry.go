@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file proposes changes to the slot map, the record of the cluster's nodes, shards and slot
+// owners. A separate Raft group, the control group, stores the map, so a change needs its leader.
+//
 // Commands that change the cluster wait for an election instead of failing. A client only sees a
 // short delay, whereas an error would make redis-cli --cluster abort halfway. Changes with an
 // unknown outcome are retried, so they must be safe to repeat.

@@ -8,6 +8,8 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file defines how long a node waits for a silent peer or a missing leader.
+//
 // Silence does not prove a failure: the machine may be busy, the network may be changing, or a
 // virtual machine may be migrating. Redis Cluster waits for cluster-node-timeout, and Sentinel for
 // down-after-milliseconds. This node uses the same values to mark nodes as failed, and as the upper

@@ -2,6 +2,10 @@ package delivery
 
 import "sync"
 
+// A shard's primary sends Pub/Sub messages and keyspace events to the nodes that have listening
+// clients. A client that may have missed some must be disconnected, so that it knows. This file
+// detects one such case at the receiving node.
+//
 // A new primary sends the messages that its predecessor may not have delivered. A primary that crashes
 // and is elected again cannot do that: it has forgotten who was listening, and whom it had dropped. The
 // receivers notice that one process of a node has succeeded another, and disconnect their listeners

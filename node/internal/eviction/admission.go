@@ -7,7 +7,9 @@ import (
 	"time"
 )
 
-// admission makes a shard's commands wait for eviction. It implements store.SharedMemory.
+// admission makes a shard's commands wait for eviction while a node is full, that is, above the
+// maxmemory that its shards share. That may be this node, or another one that has a replica of the
+// shard and has asked to hold its writes (request.Full). It implements store.SharedMemory.
 //
 // As in Redis, a write of any size may run if the node is not full. The shard's writes in progress
 // count as if they had been applied. Those of other shards do not, because one of them may hang.

@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A node that exceeds maxmemory must decide which of its shards evict keys. Each shard's primary
+// sends it a survey, a sample of keys scored by the eviction policy, and gets an order that states
+// how much to free in one log entry.
+
 // plan divides an eviction of about the given size among shards, as if their keys were in one
 // keyspace. It returns an order for each survey. They cover less if a shard would need a second entry.
 //

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A migration step moves slots between shards: the target imports their keys under an ID called a
+// ticket, the source seals the slots (stops serving them), and the slot map records the new owner.
+// After an interruption, the source may serve sealed slots again only once that change of owner can
+// no longer commit, or two shards would serve them.
+//
 // Each shard records the slots that it owns in its own log. This file brings that record in line
 // with the slot map, after a change of leader and after a migration step was interrupted or lost
 // messages.

@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file measures the progress of slot migrations, for status reports and the log. A migration
+// moves slots and their keys to another shard in steps, each with a limited number of slots.
+//
 // The slot map records the completed steps of a migration. Only the leaders of the source shards
 // know the progress of the running steps.
 
