@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A Pub/Sub subscriber may be connected to another node than the one at which a message or keyspace
+// event arises. This file connects sessions and shards to the hub that carries them between nodes.
+//
 // In plain mode with several nodes, the messages and keyspace events of shards go through package
 // delivery. A single node, cluster mode and entries below rules.OrderedMessages call the state
 // machine's hooks directly instead; see package routing.

@@ -8,6 +8,7 @@ import (
 )
 
 // The layers above this package can send opaque requests to their counterparts on other nodes.
+// Sentinels use this to ask the other nodes for their status.
 
 // Answer sets the handler for requests sent with Ask. Until it is called, these requests fail.
 func (n *Node) Answer(answer func(ctx context.Context, question []byte) ([]byte, error)) {

@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// In cluster mode, an operator who is connected to one node can reach the other nodes' servers
-// through the peer port. transport/operator_node.go explains why.
+// Tools such as backup must reach every node, but the operator socket leads to only one. In cluster
+// mode, that node can therefore relay the connection (CLIENT OPERATOR-NODE) to the other nodes'
+// servers through the peer port. See transport/operator_node.go.
 
 // ServeStreams sets the handler for connections that other nodes open with OpenStream. It does
 // nothing in plain mode.

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
+// A region receives another's writes as streams of deltas, each a change to one slot. The deltas of
+// a transaction share a tag, and wait in reorder buffers until all can be applied together. A
+// stream that restarts drops its buffered deltas.
+//
 // During continuous slot migration in either region, streams and their reorder buffers can restart
 // before they have established that the rest of a transaction will never arrive (release.go). A
 // node therefore remembers the buffered deltas that it has recently dropped. A delta that keeps

@@ -21,9 +21,9 @@ import (
 
 // In a secondary region, the primary of each shard pulls the writes to its slots. It compares
 // version vectors with each shard of the primary region that serves some of these slots, and then
-// streams that shard's deltas. If the deltas of a slot are no longer retained, it copies the whole
-// slot between two requests for deltas. After any error or change, in either region, it starts
-// again with the comparison.
+// streams that shard's deltas, each of which is one log entry's change to one slot. If the deltas
+// of a slot are no longer retained, it copies the whole slot between two requests for deltas. After
+// any error or change, in either region, it starts again with the comparison.
 //
 // While the primary region is unreachable or not yet active, the shard fetches from the other
 // regions in the same way, because they may have received more. For active-active replication, see

@@ -14,8 +14,12 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// This file handles the deltas (pieces.Piece) that a stream receives. Each is applied immediately
-// if possible. Otherwise it waits in the reorder buffer, or its slot is copied in full.
+// A stream replicates from a shard of another region by fetching deltas (pieces.Piece), each a
+// change to one slot. They must be applied without gaps, after the writes that they depend on, and
+// together with the rest of their transaction, whose tag (Bonds) they share.
+//
+// This file handles the deltas that a stream receives. Each is applied immediately if possible.
+// Otherwise it waits in the reorder buffer, or its slot is copied in full.
 
 // vectors maps slots to their version vectors.
 type vectors map[uint16]stamp.Vector

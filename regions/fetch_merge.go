@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
+// This file extends replication between regions (fetch.go) to active-active databases. Writes
+// travel as deltas, each a change to one slot. A region writes under an incarnation (stamp.Life),
+// an identity that ends when the region is removed or has lost writes.
+//
 // When several regions write, a shard fetches from each other region only the deltas that this
 // source wrote itself. Writes of ended incarnations and of unreachable regions arrive indirectly,
 // in slot copies from any region that has them.

@@ -14,8 +14,12 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// This file executes the batches and watches that other regions forward. An error reply to a batch
-// means that nothing was executed, so the sender retries. Otherwise the answer is:
+// Other regions forward their clients' writes and WATCH commands to the primary region of the keys.
+// This file executes them, and returns marks: the replication positions that the sender must reach
+// before its clients can read the result locally.
+//
+// An error reply to a batch means that nothing was executed, so the sender retries. Otherwise the
+// answer is:
 //
 //	uvarint operations executed (0: all), uvarint error replies, bytes replies, marks, results
 //

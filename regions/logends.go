@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
+// REGIONS shows how far each region lags behind. A shard replicates from each source shard of
+// another region through a stream of changes (deltas), which restarts whenever slots move.
+//
 // To report its lag, a shard needs the time up to which it has all of a source's writes. A stream
 // normally learns that time when it has caught up and its buffered deltas are applied. During
 // continuous slot migration, streams may always restart before then, so the lag would be unknown

@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// The region membership is stored in the state machine of the first shard. The slot map is not
-// suitable: a single-node server has none, and the membership must be recovered together with the
-// data.
+// The region membership says which regions replicate a database, and which of them may write. It is
+// stored in the state machine of the first shard. The slot map is not suitable: a single-node
+// server has none, and the membership must be recovered together with the data.
 
 // state is an immutable snapshot of this region's membership. Each change increments the epoch.
 type state struct {

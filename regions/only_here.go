@@ -7,10 +7,14 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// A removed region counts the writes that the others lack as a difference of counters. That is too
-// few if the region was started from older files: the others' counters then include writes that it
-// has lost. So a node that starts without reaching the others remembers its vectors, and counts from
-// them in the slots where the histories have diverged.
+// A region that was removed, for example by a promotion while it was cut off, may have writes that
+// it never replicated. REGIONS shows their number as only-here, so that the operator can judge the
+// loss.
+//
+// The region computes it as a difference of the write counters in each slot's version vectors. That
+// is too few if the region was started from older files: the others' counters then include writes
+// that it has lost. So a node that starts without reaching the others remembers its vectors, and
+// counts from them in the slots where the histories have diverged.
 
 // startingPoint is the state of this region when a node started without reaching the others.
 type startingPoint struct {

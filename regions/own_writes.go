@@ -11,8 +11,12 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// A read that depends on a pending write (pending.go) is sent to the primary region if possible.
-// Otherwise it waits briefly for the write, and then fails. All other reads run here as usual.
+// This file lets clients read their own writes in a region that forwards writes to another. A write
+// is pending if it was acknowledged before it was replicated back (pending.go). Its marks are the
+// version vectors that the local slots must reach to include it.
+//
+// A read that depends on a pending write is sent to the primary region if possible. Otherwise it
+// waits briefly for the write, and then fails. All other reads run here as usual.
 
 const errWritePending = "TRYAGAIN This region has not yet received an acknowledged write that the command may read, " +
 	"nothing was executed: retry, or check REGIONS"
@@ -89,8 +93,10 @@ func (t *forwarder) read(s *state, u *fsm.Unit, deadline time.Time) error {
 	return err
 }
 
-// staysHere reports whether a read cannot be sent to the primary region: a cursor is valid only in
-// the region that returned it.
+// staysHere reports whether an operation keeps its batch from being sent to the primary region as a
+// read. Writes, watched transactions and reads of the script cache (opNeedsPrimary) are not plain
+// reads, and the session routes them separately. A cursor is valid only in the region that returned
+// it.
 func staysHere(op fsm.Op) bool {
 	return opNeedsPrimary(op) || anyCommand(&op, func(c *fsm.Command) bool { return strings.HasSuffix(c.Name, "SCAN") })
 }

@@ -12,7 +12,9 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// This file removes key patterns, and reports the patterns that a change of * has left as they were.
+// REGIONS HOME assigns the keys that match a pattern to a primary region (their home), which alone
+// writes them. The pattern * covers all remaining keys. This file removes such assignments (REGIONS
+// UNHOME), and reports the patterns that a change of * has left as they were.
 
 // removeHome implements REGIONS UNHOME.
 func (r *Regions) removeHome(ctx context.Context, pattern string) error {

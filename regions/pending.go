@@ -17,10 +17,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A write that another region has executed is normally acknowledged after it has been replicated
-// here. If that takes too long, the write is acknowledged anyway and becomes pending: all nodes of
-// this region remember the vector of its slot, and reads of that slot take the slow path in
-// own_writes.go until the slot has caught up.
+// Clients must be able to read their own writes. A write that another region has executed for them
+// is therefore normally acknowledged after it has been replicated here. If that takes too long, the
+// write is acknowledged anyway and becomes pending: all nodes of this region remember the version
+// vector of its slot (its mark), and reads of that slot take the slow path in own_writes.go until
+// the slot has caught up.
 //
 // Failing such a write would need no state. But the write has happened, so its reply (a popped
 // element, for example) would be lost, and a lagging region could not write at all. Storing the

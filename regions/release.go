@@ -13,7 +13,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file applies buffered deltas so that replicated transactions become visible atomically.
+// Another region's writes arrive as deltas, each a change to one slot, so a transaction can arrive
+// in several parts. This file applies buffered deltas so that replicated transactions become
+// visible atomically.
 //
 // The deltas of a transaction share a tag (pieces.Bond). They may come from several source shards
 // and belong to several local shards, each of which holds its part in its reorder buffer. Of the

@@ -12,10 +12,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A reorderBuffer holds the deltas that a shard's primary cannot apply yet. A delta waits for the
-// rest of its transaction, for a third region's writes that it depends on, or for an earlier delta
-// of its slot (release.go). Other slots proceed meanwhile. The buffer is not persisted: the next
-// primary fetches the deltas again. Safe for concurrent use.
+// A reorderBuffer holds the deltas (changes to one slot) that a shard's primary has fetched from
+// other regions, but cannot apply yet. A delta waits for the rest of its transaction, for a third
+// region's writes that it depends on, or for an earlier delta of its slot (release.go). Other slots
+// proceed meanwhile. The buffer is not persisted: the next primary fetches the deltas again. Safe
+// for concurrent use.
 type reorderBuffer struct {
 	g           *store.Group
 	view, since uint64

@@ -18,6 +18,9 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
+// Regions replicate asynchronously. Tokens let a client wait until its writes have reached another
+// region (REGIONS TOKEN, AWAIT and CONFIRM), where they arrive as deltas: changes to one slot each.
+//
 // A token covers all writes that one region had executed at some point, on any connection. It holds
 // the log index of the last delta of each of that region's shards. Another region has reached the
 // token when each of its shards has replicated that far from each of its source shards. A timestamp

@@ -11,9 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// The region that executes another region's batch must report every slot that the batch may have
-// changed, or the client could miss its own write. Commands name their keys. Scripts may also write
-// keys that they do not declare, so their commands are observed.
+// A region that forwards a batch of writes waits until the changed slots have been replicated back,
+// up to positions called marks. The region that executes the batch must therefore report every slot
+// that the batch may have changed, or the client could miss its own write. Commands name their
+// keys. Scripts may also write keys that they do not declare, so their commands are observed.
 
 // maxWrittenKeys is the number of keys above which it is cheaper to report all slots.
 const maxWrittenKeys = 2048

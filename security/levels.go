@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file keeps ACL rules readable for all nodes during a rolling upgrade. The server's feature
+// level rises only when all nodes support it, and each command belongs to a level.
+//
 // Rules are stored as text in the control group, in log entries and in files. A release that does
 // not know a command or category in that text denies the user everything. The text must therefore
 // name nothing above the server's feature level.

@@ -16,9 +16,11 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// A single server forgets CONFIG SET at a restart, as Redis does. It records its log archive in the
-// data directory so that it can report the loss. It does not resume from that record: a copy of the
-// directory on another machine would then write into the original's archive.
+// The log archive (quorate-archive) is a continuous backup for point-in-time restores. A single
+// server forgets CONFIG SET at a restart, as Redis does, which could end the archive unnoticed. It
+// records the archive's location in the data directory so that it can report the loss. It does not
+// resume from that record: a copy of the directory on another machine would then write into the
+// original's archive.
 
 const archiveRecordName = "archive-location.json"
 

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// Commands such as DBSIZE and FLUSHDB, and transactions with search queries, must see or change all
+// shards at one moment. They name no keys to lock, so they lock each shard as a whole at its gate,
+// the point at which the primary admits commands.
+//
 // The lock on all keys gives one operation a shard to itself. It closes the primary's gate, and waits
 // for earlier commands and key locks. Reads at followers, cross-shard reads and queries respect it too.
 //

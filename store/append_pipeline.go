@@ -12,9 +12,9 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// The library normally waits for a follower's answer before it sends more entries. For a distant
-// follower, this file provides a raft.AppendPipeline, so that it sends each entry at once. The
-// pipeline handles only the normal case. After any failure it ends, and the library returns to
+// The Raft library normally waits for a follower's answer before it sends more entries. For a
+// distant follower, this file provides a raft.AppendPipeline, so that it sends each entry at once.
+// The pipeline handles only the normal case. After any failure it ends, and the library returns to
 // single requests, which retry, search for the end of the follower's log and send snapshots.
 
 const (

@@ -12,10 +12,11 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// The library queues thousands of committed entries for the state machine, whatever their size. At
-// a restart, that is often the whole log, beside the data. Entries that are far ahead therefore wait in
-// that queue without their content, which is read in their turn.
-// The library deletes only entries that a snapshot covers, after the queue has passed them.
+// This file bounds the memory of entries that wait to be applied. The Raft library queues thousands
+// of committed entries for the state machine, whatever their size. At a restart, that is often the
+// whole log, beside the data. Entries that are far ahead therefore wait in that queue without their
+// content, which is read in their turn. The library deletes only entries that a snapshot covers,
+// after the queue has passed them.
 //
 // Delaying the reads instead would block the library's main loop, and with it elections.
 

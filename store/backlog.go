@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// A change capture (CHANGES CREATE) reports writes to selected keys in a stream, which may be in
+// another shard. Its backlog consists of the changes that this shard has recorded, but not
+// delivered yet.
+//
 // The state machine refuses writes to captured keys while a backlog is full. To keep a draining
 // backlog from getting there, the proposer delays those writes while it is high (fsm.Backlog).
 //

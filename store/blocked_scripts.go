@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// As in Redis, a client that is blocked in a command such as BLPOP (a waiter) must be served
+// directly after the write that unblocks it. The primary's proposer has to ensure that while it
+// combines many commands into one log entry.
+//
 // A script may change any key, so the proposer cannot tell whether it will unblock a client. Ending
 // the entry after each script would cost one commit per script as long as any client is blocked, and
 // the workers of a job queue usually are. Two designs avoid that:

@@ -14,6 +14,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A cross-shard transaction locks keys in other shards (the participants), and then runs as one log
+// entry in its coordinating shard.
+//
 // This file batches the transactions of one node that need the same keys from participants. They
 // queue here, because each would otherwise request keys that the previous one has not released.
 // When the keys become free, the waiting transactions share one lock per participant, and one entry

@@ -10,8 +10,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file splits large requests and responses into chunks. The caller uploads a large request
-// before the call, and fetches the rest of a large response after it. See package shardrpc.
+// The messages of cross-shard transactions carry whole values, and can be too large for one frame
+// between nodes. This file splits such requests and responses into chunks. The caller uploads a
+// large request before the call, and fetches the rest of a large response after it. See package
+// shardrpc.
 
 const pieceBytes = shardrpc.PieceBytes
 

@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// This file chooses the coordinating shard. A transaction runs in the shard with its largest
-// values, so that they do not pass to another shard and back through both logs.
+// A cross-shard transaction runs in one of its shards, to which the others (the participants) send
+// their values. This file chooses that coordinating shard. A transaction runs in the shard with its
+// largest values, so that they do not pass to another shard and back through both logs.
 //
 // Only the participants know the sizes, and asking them first would slow down every transaction.
 // Instead, a participant with large values reports their size and locks nothing. The transaction

@@ -8,8 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// This file adds the keys that values link to, such as the destinations of compaction rules, to the
-// keys that a transaction locks. See fsm/lending_links.go.
+// A command can use keys that it does not name: a write to a time series also updates the
+// destinations of its compaction rules. This file adds such linked keys to those that a cross-shard
+// transaction locks. A participating shard reports the missing ones when it grants its lock (an
+// fsm.Loan), and the transaction starts again with them. See fsm/lending_links.go.
 
 // maxLinkBytes limits the names in one entry of knownLinks.
 const maxLinkBytes = 4 << 10

@@ -16,6 +16,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// A cross-shard transaction runs in one coordinating shard (Home). The keys in its other shards,
+// the participants or lenders, stay locked until a write-back brings their new values.
+//
 // This file has both sides of the request with which a transaction locks a participant's keys and
 // gets their values. A granted lock with its values is an fsm.Loan.
 //

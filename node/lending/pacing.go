@@ -10,7 +10,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file keeps a node's transactions from flooding the shards.
+// This file keeps a node's cross-shard transactions from flooding the shards. Each one locks keys
+// in several shards and copies their values, so this file limits how many run at once, and how fast
+// they retry.
 //
 // A shard rejects transactions during a slot handover and under the lock on all keys. Each retry may
 // lock and unlock keys in the other shards, so many clients would flood the shards that must drain. The

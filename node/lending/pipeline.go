@@ -10,8 +10,10 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// A round of an fsm.Pipeline takes its turn like one transaction that needs the keys of all its
-// scripts, and may share its locks with other clients' transactions (batches.go).
+// A client may pipeline many scripts whose keys span shards (an fsm.Pipeline). To save commits,
+// they run in rounds, in which consecutive scripts share their key locks and one log entry. A round
+// takes its turn like one transaction that needs the keys of all its scripts, and may share its
+// locks with other clients' transactions (batches.go).
 
 // DoPipeline runs one round of p, and may shorten p.Units for that. On success, at least the first
 // unit has a reply. Errors are as for Do. The feature level must have rules.ScriptBatches.

@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A cross-shard transaction locks keys in its participating shards, and commits in its coordinating
+// shard (Home). The keys stay locked until that shard sends their new values in a write-back, or
+// the transaction is known to be aborted.
+//
 // This file completes transactions without relying on the client's node, because that node and any
 // primary may fail at any time. A shard's primary sends its pending write-backs (Debts) until the
 // participants acknowledge them. It also finds out the outcome for each old key lock (Loans).

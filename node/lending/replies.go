@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// After a cross-shard transaction commits, each of its other shards (the participants) receives a
+// write-back, which updates and unlocks its keys. To avoid transferring a large value, the commands
+// on it can be delegated: the write-back then contains them, and only the participant knows their
+// replies.
+//
 // If a participant runs commands with its write-back (fsm/lending_commands.go), the client waits for
 // that. Whichever node is the participant's primary by then sends the replies to the client's node. They
 // are not stored, so they are lost if that primary fails at this moment, as with any other write.

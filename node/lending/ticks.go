@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A cross-shard transaction must not run twice, so the shard that runs it (the coordinating shard)
+// remembers its ID until a deadline, and rejects it by its age afterwards.
+//
 // A transaction's deadline is measured in ticks of its coordinating shard's logical clock, which
 // are about a second apart (fsm/lending_coordinator.go). The transaction needs a reading from before its
 // first lock. An older reading only brings the deadline forward, so this file caches one per shard.

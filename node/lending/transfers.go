@@ -10,8 +10,10 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Scripts and some commands still need whole values. Only the application can avoid that, with a hash
-// tag, so this file tells the operator which keys are concerned.
+// A cross-shard operation copies values to the place where it runs, which is slow if they are
+// large. Many commands avoid the copy, but scripts and some others need whole values. Only the
+// application can prevent that, with a hash tag, so this file counts such transfers and names their
+// keys in the slow log.
 //
 // Sending a script's calls to the data instead would stop the coordinating shard's log for a round trip
 // per call, or run the script again after each one.

@@ -12,7 +12,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file encodes the fields of the messages that serve.go lists. Numbers are uvarints, and
+// In a cross-shard transaction, the client's node asks shards to lock keys and return their values
+// (a loan). One coordinating shard runs the transaction, and writes the new values back. The tick
+// is a reading of that shard's logical clock, from which the transaction's timeout counts.
+//
+// This file encodes the fields of these messages, which serve.go lists. Numbers are uvarints, and
 // "bytes" is a string preceded by its length as a uvarint.
 //
 //	transaction  bytes ID, bytes node, coordinating shard, tick
@@ -62,6 +66,10 @@ func appendTx(dst []byte, tx fsm.Across) []byte {
 	return appendNumber(appendGroup(dst, tx.Home), tx.Tick)
 }
 
+// appendKeys encodes keys, and how a transaction uses them (see fsm.NeededKey). Some of this lets a
+// shard avoid sending a large value: MayStay means that it could run the key's commands itself,
+// Tied that one of them has several keys, and Links that they may use keys which the value names.
+// Extents bound the elements that they can reach, such as the ends of a list.
 func appendKeys(dst []byte, keys []fsm.NeededKey) []byte {
 	dst = appendNumber(dst, uint64(len(keys)))
 	for i := range keys {

@@ -21,7 +21,9 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// This file carries out a recovery so that it survives a crash at any point:
+// After the permanent loss of a majority, "quorate recover" turns a stopped survivor into a new
+// cluster of one node (recover.go). This file carries out that recovery so that it survives a crash
+// at any point:
 //
 //  1. The new data is built in a staging directory inside the data directory. Its identity file is
 //     written last, which is the commit point. Until then, the old data is unchanged.

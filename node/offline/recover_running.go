@@ -15,10 +15,11 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// A recovered cluster supersedes the old one: the old nodes stop serving, and data that only they
-// have is lost. This file therefore checks which of them are still running, by asking each known
-// address for its node ID (peer.Who). That needs no password or certificate. The ID is sufficient,
-// because a node that has lost its disk has a new one.
+// After the permanent loss of a majority, "quorate recover" creates a new cluster from the files of
+// surviving nodes (recover.go). That cluster supersedes the old one: the old nodes stop serving,
+// and data that only they have is lost. This file therefore checks which of them are still running,
+// by asking each known address for its node ID (peer.Who). That needs no password or certificate.
+// The ID is sufficient, because a node that has lost its disk has a new one.
 //
 // An unreachable node counts as lost. The operator asserts that by running the recovery, which
 // would be impossible if the missing nodes had to agree. There is deliberately no override: to

@@ -7,7 +7,9 @@ import (
 	"strings"
 )
 
-// Memberships are merged in any order, so a removed pattern leaves a tombstone with a later term.
+// This file removes the assignment of a key pattern to a primary region, its home (REGIONS UNHOME).
+// Regions exchange their memberships and merge them in any order, which would bring a deleted entry
+// back. A removed pattern therefore leaves a tombstone with a later term (version number).
 // Tombstones are kept apart from the patterns, so code that routes keys never sees them.
 
 // RemovedPattern is the tombstone of a pattern. It supersedes entries with a term up to its own.

@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
+// During resharding, a node may acknowledge CLUSTER SETSLOT NODE before the slot has moved
+// (setslot.go). This file lets queries of the cluster state wait for these pending assignments.
+//
 // After assigning slots, redis-cli asks every node for the slot owners and fails if two replies
 // differ. Such queries therefore wait until no node has pending assignments and the local slot map
 // is as new as any other node's.

@@ -17,7 +17,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file handles the requests that shard leaders exchange during a migration step.
+// This file handles the requests that shard leaders exchange during a migration step, which moves a
+// set of slots to another shard (step.go). The source asks the target to prepare (take), sends it
+// the keys in chunks (into), and finally tells it to serve the slots (own). A ticket identifies the
+// attempt, so that the target can refuse the chunks of an earlier one.
 
 type takeRequest struct {
 	Group  uint32        `json:"group"`

@@ -1,5 +1,8 @@
 package migration
 
+// Slots migrate between shards in steps, each of which copies the keys of some slots and then hands
+// those slots over (step.go). This file chooses how many slots a step takes.
+//
 // A node with replicas of both shards has a step's keys twice, until the source has deleted them. The
 // steps of all its source shards therefore share a budget of bytes. Within that, larger steps are
 // better, because each handover delays clients.

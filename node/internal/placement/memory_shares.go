@@ -1,8 +1,10 @@
 package placement
 
-// A node that is full and has nothing to evict reports a limit for each shard that it follows, above
-// which the primary refuses writes. Reports are late, so a primary obeys one only if it refers to the
-// current settings, and says something that the primary cannot see on its own node.
+// maxmemory limits all replicas on a node together, but only a shard's primary can refuse writes. A
+// node that is full and has nothing to evict therefore reports a limit, or share, for each shard
+// that it follows, above which the primary refuses writes. Reports are late, so a primary obeys one
+// only if it refers to the current settings, and says something that the primary cannot see on its
+// own node.
 
 import (
 	"cmp"

@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// The slot map names a preferred leader for each shard, which spreads the load over the nodes. This
+// file decides when another node that leads the shard hands it to the preferred one.
+//
 // After a leader fails or restarts, its successor keeps leading when it returns. Each transfer
 // pauses clients, and some client libraries cope badly with two in quick succession. As in Redis, a
 // replica that has replaced its primary keeps that role, and the former primary becomes its

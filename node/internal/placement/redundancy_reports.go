@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// Operators need to know whether every Raft group has all of its replicas before they stop a node.
+// Each node therefore reports on the groups that it leads to the leader of the control group, and
+// gets the state of the whole cluster in return (redundancy.go). The same messages carry full
+// disks, and the limits (shares) that nodes without free memory set for their shards.
+//
 // The control leader evaluates the nodes' reports. Both the cost of an evaluation and the number of
 // requests grow with the cluster. The leader therefore caches its verdict briefly, and nodes in a
 // large cluster repeat unchanged reports less often.

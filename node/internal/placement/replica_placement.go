@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file reassigns replicas when nodes join, leave or stay down. It runs on the leader of the
+// control group, whose slot map lists the nodes that should host each shard.
+//
 // The control leader changes the placement of replicas in the slot map (slots.Map.Place), one
 // change at a time. It changes a shard's members only after the shard's leader has reported the
 // previous change as complete, because each change copies the data and moves a vote.

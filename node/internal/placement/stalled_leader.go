@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file replaces a leader that still sends heartbeats, but cannot commit because of its disk or
+// network. Its lag is how long an entry has been due without being applied. A trial is a timed test
+// of a node's disk and network (trial.go).
+//
 // A leader's lag (store/progress.go) does not show who is at fault. A large value, a long script or
 // slow followers would delay any other leader just as much. A lagging leader therefore resigns only if
 // it fails a trial that a majority of the voters passes in a fraction of the time. It gets its shards

@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A leader that cannot commit in time should resign only if other nodes would do better
+// (stalled_leader.go). This file provides the comparison.
+//
 // A trial measures whether a node could commit an entry now: the node syncs a small file, and exchanges
 // large messages with enough voters. All nodes run the same trial, so their times are comparable.
 // It uses new connections, because the usual ones may be stuck or busy with a large transfer.

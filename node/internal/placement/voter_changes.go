@@ -13,10 +13,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// In plain mode, learners receive all data, but writes do not wait for them. A pair has one voter,
-// so it acknowledges writes without its replica, like a Redis primary. With two voters, adding the
-// second node would make the group depend on both. A third node brings three voters, any one of
-// which can fail.
+// This file promotes and demotes members until a Raft group has the voters that voter_selection.go
+// chooses.
+//
+// In plain (non-cluster) mode, learners receive all data, but writes do not wait for them. A pair
+// has one voter, so it acknowledges writes without its replica, like a Redis primary. With two
+// voters, adding the second node would make the group depend on both. A third node brings three
+// voters, any one of which can fail.
 //
 // In a pair, the control group's voter must be on the same node as the shard's, or both nodes would
 // be required after all.

@@ -20,6 +20,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file implements FT.AGGREGATE WITHCURSOR and FT.CURSOR, with which a client reads the result
+// of a search in pages.
+//
 // A cursor is a finished result in the memory of the node that ran the query. Keeping the query open in
 // the shards would need less memory at first, but would retain old versions of documents for as long as
 // a client likes. The ID names the node, so that any other one can forward a read.

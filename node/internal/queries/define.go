@@ -12,8 +12,10 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
-// This file changes definitions. An edit may run again after it has taken effect, so each one recognizes
-// its own result.
+// This file creates, changes and drops search indexes and their aliases. Their definitions are in
+// the catalog, of which one shard stores the master and every shard has a copy. If that shard's
+// answer is lost, an edit may run again after it has taken effect, so each one recognizes its own
+// result.
 
 // These texts are Redis's. Client libraries match them.
 var (

@@ -19,7 +19,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A transaction with queries must see all shards at one moment, so it takes the lock on all keys in
+// A search or time series query normally reads each shard at a different moment. A transaction
+// (MULTI) with such queries must see all shards at one moment, so it takes the lock on all keys in
 // shared mode (store/all_keys_lock.go). That pauses clients' writes. Reads continue, which lets the
 // transaction's own commands take their usual paths.
 //

@@ -17,7 +17,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file asks all shards, and repeats that until their answers fit together.
+// Each shard indexes only its own keys, so the client's node sends a search query to the primaries
+// of all shards. It repeats this round until the answers cover each slot exactly once, and use the
+// same index definition. Otherwise, a slot migration, a failover or an outdated definition could
+// make the result miss or duplicate keys.
 
 const (
 	// longestTimeout applies to TIMEOUT 0, because a shard on another node does not learn that the

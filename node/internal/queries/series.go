@@ -13,7 +13,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Queries for time series by label use the same rounds as search, but need no catalog.
+// Commands such as TS.MRANGE select time series by label, so their keys may be in any shard. As for
+// search (round.go), the client's node asks all primaries, and repeats that round if a slot
+// migration or a failover interferes. Unlike search, these queries need no index definition.
 
 const seriesTimeout = 10 * time.Second
 

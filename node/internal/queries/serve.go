@@ -18,7 +18,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file answers a question as the primary of one shard.
+// This file is a shard's side of search commands such as FT.SEARCH. The client's node sends the
+// same request, called a question, to the primary of every shard (round.go). Each answers from its
+// own part of the index, and lists the slots that it served, so that the node can detect missing or
+// duplicated slots.
 
 const (
 	maxAnswerBytes = 240 << 20 // Just below the largest frame between nodes.

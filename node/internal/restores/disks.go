@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/node/internal/shardrpc"
 )
 
+// An atomic restore stages a backup before it replaces the data: each shard receives a stream of
+// keys through its Raft log, and every replica appends it to a temporary file, the spool. This file
+// checks that the replicas have the disk space for that.
+//
 // A majority is enough to stage data, but a restore must not fill the disk of any other replica either.
 // Nodes report full disks too late for that, so each replica is asked before the stream grows.
 

@@ -6,8 +6,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// As in Redis 7.0, clients subscribe to a shard channel on the primary of its slot or on that
-// primary's replicas.
+// This file routes sharded Pub/Sub (SSUBSCRIBE and SPUBLISH), and tells which shards a node follows
+// if it has the replica role in cluster mode. As in Redis 7.0, clients subscribe to a shard channel
+// on the primary of its slot or on that primary's replicas.
 
 // HearsSlot reports whether this node's clients can subscribe to the channels of a slot. It does
 // not block.

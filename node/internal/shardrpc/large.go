@@ -11,8 +11,10 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// A message that exceeds a piece travels in several calls. The caller fetches the pieces of an answer,
-// and sends those of a request before the request's number. A transfer has no deadline while it advances.
+// Forwarded commands, cross-shard transactions and their replies can be too large for one frame
+// between nodes. A message that exceeds one piece (PieceBytes) therefore travels in several calls.
+// The caller fetches the pieces of an answer, and sends those of a request before the request's
+// number. A transfer has no deadline while it advances.
 //
 // Package peer could split frames instead, but nodes of earlier releases need the two existing formats.
 // Those differ only in their headers, which packages forward and lending encode.

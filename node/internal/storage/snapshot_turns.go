@@ -1,5 +1,8 @@
 package storage
 
+// A shard's replicas have the same log, so their Raft snapshots are due at the same time. This file
+// makes nodes take turns with large snapshots, so that a majority can commit at full speed.
+//
 // A node announces that it wants to take a snapshot, and then asks the shard's other nodes whether they do.
 // Of two nodes, at least one therefore sees the other. The answer covers all shards, because they share
 // the node's disk and processors. A node that does not answer counts as idle.
