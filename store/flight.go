@@ -9,11 +9,14 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
-// This file paces independent entries (see independent.go). The time that an entry takes beyond the
-// network round trip is spent on disks and processors, which handle one entry after another. The
-// interval between entries follows that time. If entries start to queue anywhere, the interval
-// grows, and they become fewer and larger. With a fixed number in flight instead, the first clients
-// of a burst would use them all up, and the others would wait for a whole round trip.
+// If replicas are distant, the leader proposes log entries before earlier ones are committed, so
+// that a write does not wait for another's round trip. Only independent entries, which can be built
+// without the results of earlier ones, overlap in this way (independent.go). This file paces them.
+// The time that an entry takes beyond the network round trip is spent on disks and processors,
+// which handle one entry after another. The interval between entries follows that time. If entries
+// start to queue anywhere, the interval grows, and they become fewer and larger. With a fixed
+// number in flight instead, the first clients of a burst would use them all up, and the others
+// would wait for a whole round trip.
 
 const (
 	// maxInFlight limits the entries in flight, and likewise the confirmation rounds.

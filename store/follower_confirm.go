@@ -10,10 +10,12 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// A read at a follower needs the leader's mark (readindex.go), and proof that a majority was still
-// in the leader's term after the read arrived (confirm.go). If the leader collected that proof, the
-// read would take two round trips. The follower therefore collects it while it waits for the mark.
-// The leader and the follower itself count, so with three voters nobody else is asked.
+// A follower can answer a linearizable read once it has applied the log up to the leader's
+// position, which is called a mark (readindex.go). The read needs that mark, and proof that a
+// majority was still in the leader's term after the read arrived (confirm.go). If the leader
+// collected that proof, the read would take two round trips. The follower therefore collects it
+// while it waits for the mark. The leader and the follower itself count, so with three voters
+// nobody else is asked.
 //
 // The proof is valid only for the leader's own term and voters. The follower sends a View of these,
 // and a leader that has a different one confirms the mark itself.

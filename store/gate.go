@@ -11,9 +11,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// gate delays client commands for slots that are being handed to another shard. They would
-// otherwise be refused in the middle of a pipeline, before there is a new owner to redirect them
-// to. The lock on all keys also uses the gate (all_keys_lock.go).
+// gate delays client commands for hash slots that are being handed to another shard. The old shard
+// seals such slots with a log entry, after which it no longer serves them. Without the gate,
+// commands would be refused in the middle of a pipeline, before there is a new owner to redirect
+// them to. The lock on all keys, which makes commands such as FLUSHDB atomic across shards, also
+// uses the gate (all_keys_lock.go).
 //
 // Closing the gate waits for the commands that have already entered, because they must be in the
 // log before the shard gives up the slots. Running commands are counted in one of two counters.

@@ -15,9 +15,11 @@ import (
 	"github.com/quorate/quorate/internal/vector"
 )
 
-// graphFiles keeps HNSW graphs across restarts. The files are a local cache: one that is missing,
-// outdated or damaged only leaves more vectors to be linked again. In snapshots, graphs would make
-// replicas differ, and would be rewritten whether or not they had changed.
+// graphFiles keeps HNSW graphs, the nearest-neighbor indexes of vector search, across restarts.
+// Rebuilding one is slow, because each vector must be linked to its neighbors. The files are a
+// local cache: one that is missing, outdated or damaged only leaves more vectors to be linked
+// again. In snapshots, graphs would make replicas differ, and would be rewritten whether or not
+// they had changed.
 type graphFiles struct {
 	dir  string // If it is empty, nothing is saved.
 	disk *Disk  // May be nil.

@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/internal/vector/vectorset"
 )
 
+// Vector search finds nearest neighbors in an HNSW graph, of which a search index has one for each
+// HNSW vector field. Inserting (linking) a vector is slow, so a write only stores it as pending,
+// and this file links it in the background. Until then, queries scan it directly.
+
 // graphs links the pending vectors of a replica's indexes into their HNSW graphs. It does not need the
 // shard's lock for that, so applying an entry never waits for a graph. Instead, the primary delays
 // writes to an index whose backlog keeps growing.

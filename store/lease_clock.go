@@ -12,8 +12,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// This file drives the clock of the leases that clients hold (fsm/lease_clock.go). It is unrelated to
-// the primary's read lease in lease.go.
+// A client's lease (LEASE ACQUIRE) is a lock that expires unless it is renewed, but an outage of
+// the server must not use it up. Leases therefore expire by a replicated clock, which advances by
+// the readings that the primary puts into log entries (fsm/lease_clock.go). This file drives that
+// clock. It is unrelated to the primary's read lease in lease.go.
 //
 // The primary's reading follows its monotonic clock, but only while holders can renew. It stands
 // still while no node admits renewals, or the shard refuses them.

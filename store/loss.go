@@ -1,7 +1,9 @@
 package store
 
-// A replica that is forced to continue without its peers may lack acknowledged writes. That is noted
-// beside its vote before it starts, so that the readers of change captures get a reset.
+// A change capture is a stream of key changes for clients. If changes may be missing, it gets a
+// reset entry, which tells its readers to rebuild what they have derived from it. A replica that is
+// forced to continue without its peers may lack acknowledged writes. That is noted beside its vote
+// before it starts, so that the readers of change captures get a reset.
 
 const keyLoss = "quorate-lost-writes"
 

@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file keeps writes from exceeding the memory limit of the process. A replica cannot refuse a
+// committed entry for lack of its own memory, so the primary logs an allowance with the entry: the
+// bytes that its commands may allocate. Every replica then refuses the same commands.
+//
 // All shards of a node can grow at the same time, so each entry gets only its shard's part of the
 // free memory. Before a shard takes another part, the node applies what the others have taken. A pool in
 // the process would refuse less, but would miss the shards whose primaries are on other nodes.

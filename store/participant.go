@@ -17,12 +17,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Participant is a shard's side of cross-shard transactions (fsm/cross_shard.go). It locks and transfers
-// keys ("lends" them), and runs the transactions for which it is the coordinating shard. Package
-// node/lending drives the protocol. Group embeds it.
+// Participant is a shard's side of cross-shard transactions (fsm/cross_shard.go, node/lending). It
+// locks keys and sends ("lends") their values to a coordinating shard, which runs the commands in
+// one entry. A write-back then stores the results and unlocks the keys. This type has both roles.
 //
-// Requests that need locked keys wait in participant_queue.go. An operation that releases a lock always
-// enters the log, because the requests that wait for it could otherwise keep it out.
+// Requests that need locked keys wait in participant_queue.go. An operation that releases a lock
+// always enters the log, because its waiters could otherwise keep it out. Group embeds this type.
 type Participant struct {
 	shard        uint32
 	state        *shardState

@@ -8,8 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// The large values of a cross-shard transaction are logged in parts, before the entry that uses
-// them (fsm/lending_large.go).
+// In a cross-shard transaction, the participating shards send their values to a coordinating shard,
+// which runs the commands and returns the changed values as write-backs. Each receiver must log
+// what it gets, but the size of an entry is limited. Large values are therefore logged in parts,
+// before the entry that uses them (fsm/lending_large.go).
 
 // errRefused means that the shard rejected a part, because its transaction can no longer run.
 var errRefused = errors.New("the transaction that this large value belongs to has ended")

@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// A cross-shard transaction locks ("lends") this shard's keys while it runs on their values in
+// another shard, its coordinating shard. Until the results are written back, other requests could
+// read outdated values or have their writes overwritten.
+//
 // Requests that need locked keys wait outside the log, in order of arrival. The proposer sees the
 // state on which its entry will run, so it knows which keys are locked. A request never overtakes
 // an earlier one that needs the same key, and unrelated requests proceed. Waiting inside the log

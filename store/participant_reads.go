@@ -8,8 +8,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A cross-shard read writes nothing. It reads all keys with Look, and then confirms with Unchanged
-// in each shard that none has changed since.
+// A read with keys in several shards, such as MGET, must see them all at one point in time. This
+// file is a shard's side of doing that without key locks, which would need log entries. The
+// client's node (node/lending) reads all keys with Look, and then confirms with Unchanged in each
+// shard that none has changed since.
 
 // Look returns this replica's current values of keys, without confirming leadership, and adds the
 // keys to a watch. ok is false if a key is locked for writing.

@@ -17,11 +17,14 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Search runs queries on a shard's indexes, and does their background work.
+// Search runs queries such as FT.SEARCH on a shard's secondary indexes, and builds and cleans up
+// those indexes in the background. Each replica derives their contents from its keys. A query is
+// linearizable, so it first waits until the index reflects all acknowledged writes.
 //
-// Both hold the shard's lock for one time slice at most. After its first slice, such work also needs one
-// of the process's turns. There are fewer turns than processors, because Go polls the network only
-// every 10 ms while all processors are busy, which would delay every other command.
+// Queries and background work hold the shard's lock for one time slice at most. After its first
+// slice, such work also needs one of the process's turns. There are fewer turns than processors,
+// because Go polls the network only every 10 ms while all processors are busy, which would delay
+// every other command.
 type Search struct {
 	state   *shardState
 	primary proposer

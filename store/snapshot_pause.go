@@ -6,7 +6,8 @@ import (
 )
 
 // An applyPause keeps entries from being applied while a snapshot is written, so that the snapshot
-// needs no memory for overwritten values.
+// needs no memory for overwritten values. Snapshots normally run concurrently with writes. The
+// pause is used only if the previous attempt ran out of memory.
 //
 // Between beginning a snapshot and writing it, the library asks its main loop for the configuration.
 // That loop may itself be waiting for entries to be applied, so this first wait has a timeout.

@@ -6,8 +6,9 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// All replicas have the same log, so their snapshots are due at the same time. They take turns, so that a
-// majority stays undisturbed. See GroupOptions.SnapshotTurn.
+// Writing a large Raft snapshot or RDB file slows a replica down, and commits are delayed if a
+// majority does so at once. All replicas have the same log, so their snapshots are due at the same
+// time. They take turns, so that a majority stays undisturbed. See GroupOptions.SnapshotTurn.
 
 // staggeredBytes is the size from which a snapshot lasts long enough to need a turn.
 const staggeredBytes = 32 << 20

@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/internal/vector/vectorset"
 )
 
+// A vector set (VADD, VSIM) is searched through an HNSW graph, which links each vector to its
+// neighbors. The graph is not replicated and is slow to build, so each node caches it in a file. A
+// signature is a fingerprint of a set's vectors, which also shows how much two sets overlap.
+
 // setFiles keeps the graphs of vector sets across restarts. A file is named by the signature of its
 // set, and a new graph starts from the most similar one. So a set also keeps most of its links when
 // it is copied, or moves between the shards of a node. It is safe for concurrent use.

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// This file lets several transactions that use WATCH share a log entry. Watches are not replicated,
+// so the proposer, which is the leader's goroutine that builds entries, decides whether each EXEC
+// runs or is aborted.
+//
 // The proposer decides a watched transaction on the state before its entry. The decision holds only
 // if nothing earlier in the entry changes a watched key. An entry therefore starts with as many
 // watched transactions as satisfy this. With one per entry, n clients would wait for n round trips.

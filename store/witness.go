@@ -15,9 +15,10 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// To the Raft library, a witness is an ordinary voter with an empty state machine. It stores the
-// log, and a snapshot file that it fetches from a data node (witness_snapshot.go). With these, it
-// can bring any data node up to date.
+// A witness is a node that votes but keeps no data in memory, so that two data nodes and a small
+// third machine can survive the loss of any one. To the Raft library, a witness is an ordinary
+// voter with an empty state machine. It stores the log, and a snapshot file that it fetches from a
+// data node (witness_snapshot.go). With these, it can bring any data node up to date.
 //
 // A witness must win an election if it has entries that the surviving data nodes lack. Under load,
 // that happens about half of the time, when the last majority consisted of the failed leader and

@@ -9,10 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// A witness usually becomes a full replica because one of the two other nodes is lost. No write can
-// then be acknowledged without it, but a replica that is being opened does not vote until it has
-// read its snapshot. The witness therefore loads the state while it is still running, and the group
-// starts with that state.
+// This file shortens the outage when a witness, a voter that stores the log and a snapshot but has
+// no data in memory, is turned into a full replica. A witness usually becomes a full replica
+// because one of the two other nodes is lost. No write can then be acknowledged without it, but a
+// replica that is being opened does not vote until it has read its snapshot. The witness therefore
+// loads the state while it is still running, and the group starts with that state.
 
 // preloaded is a state that was loaded from a witness's files.
 type preloaded struct {

@@ -12,10 +12,12 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Log compaction needs a snapshot, but a witness has no state from which to take one. When its log
-// reaches the size at which a data node would take a snapshot, it fetches the newest one from a
-// data node, stores it, and deletes the entries that it covers. As with the library's own
-// snapshots, this runs outside Raft's main loop, so a large file does not block that loop.
+// This file compacts the log of a witness, a voter that stores the log but, unlike a data node,
+// does not apply it. Log compaction needs a snapshot, but a witness has no state from which to take
+// one. When its log reaches the size at which a data node would take a snapshot, it fetches the
+// newest one from a data node, stores it, and deletes the entries that it covers. As with the
+// library's own snapshots, this runs outside Raft's main loop, so a large file does not block that
+// loop.
 //
 // Passing the file to the library as an InstallSnapshot request would block the main loop, and with
 // it all voting, during the copy. It would also reset the log to the snapshot's index, so that

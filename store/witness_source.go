@@ -13,8 +13,10 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// This file serves a data node's snapshots to witnesses (witness_snapshot.go). A file stays open
-// between requests, so a download can finish even if a newer snapshot replaces the file.
+// A witness is a voter without data in memory, so it cannot take the snapshot that it needs to
+// compact its log, and downloads one instead. This file serves a data node's snapshots to witnesses
+// (witness_snapshot.go). A file stays open between requests, so a download can finish even if a
+// newer snapshot replaces the file.
 
 // NewestSnapshot describes the replica's newest snapshot, or returns nil if there is none.
 func (r *Replica) NewestSnapshot() (*raft.SnapshotMeta, error) {

@@ -15,9 +15,10 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// This file converts the database options of crdb-cli into a REST request. Some unsupported options
-// are rejected here. Others are passed on, so that the manager can explain why it rejects their
-// values.
+// "quorate crdb-cli" imitates Redis Enterprise's tool for active-active databases (CRDBs), which
+// have a writable instance in each of several clusters. This file converts its database options
+// into a request to the manager's REST API. Some unsupported options are rejected here. Others are
+// passed on, so that the manager can explain why it rejects their values.
 
 // crdbRequest collects the fields of the request.
 type crdbRequest struct {

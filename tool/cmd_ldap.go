@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/tool/ldap"
 )
 
-// This file implements "quorate ldap". See docs/ldap.md.
+// This file implements "quorate ldap test", which shows why a user cannot log in through LDAP. It
+// tries the login with a server's settings, and prints the result of each step. See docs/ldap.md.
 
 func testDirectory(f *call) action {
 	from := access(f, "server")

@@ -10,7 +10,10 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// This file keeps an export from splitting what spans several shards, with the rules for restore points.
+// "quorate log export" converts a stopped node's data into Redis append-only files, from one part
+// for each shard. The shards have separate logs, which may end in the middle of a cross-shard
+// transaction or slot migration. This file keeps the export from splitting those, by choosing a
+// consistent last entry in each log (a cut) with the rules of point-in-time restores.
 
 // align moves the last entry of each part, so that a message between shards is exported only with the entry
 // that sent it. The message proves that this entry was committed. If the node lacks it, both are left out.

@@ -16,7 +16,9 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// This file implements "quorate restore" and "quorate verify" for log archives. See docs/backup.md.
+// This file implements "quorate restore" and "quorate verify" for log archives, which are
+// continuous backups of the shards' Raft logs. The user selects a restore point (a "moment"), and
+// the logs are replayed up to it. See docs/backup.md.
 
 // momentFlags holds the options that select a restore point.
 type momentFlags struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
+// A series is a named sequence of backups in one location, such as the nightly ones of a database.
 // This file selects and lists the backups of a series, for "quorate restore" and "quorate verify".
 
 // placeOptions returns the options for accessing a backup location. timeout is in seconds.

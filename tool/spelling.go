@@ -8,7 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The tools accept these spellings in addition to cobra's:
+// This file rewrites the command line of a quorate subcommand into the form that the cobra library
+// parses. The subcommands thereby accept these spellings in addition to cobra's:
 //
 //   - An option has one dash or two, whatever the length of its name: -from x, --h=localhost.
 //     Consequently one-letter options cannot be combined.

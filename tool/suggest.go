@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/internal/suggest"
 )
 
-// Cobra suggests only commands, and on several lines. These suggestions also cover options and
-// arguments, and fit into a one-line error.
+// This file adds "did you mean" suggestions to the errors for a mistyped command line. Cobra
+// suggests only commands, and on several lines. These suggestions also cover options and arguments,
+// and fit into a one-line error.
 
 // unknownVerb is the error for a word that names no subcommand. The word is shown only if it comes
 // first: after an option such as --askpass it may be a password.

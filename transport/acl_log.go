@@ -5,8 +5,9 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// In plain mode, ACL LOG combines the entries of all nodes. In cluster mode, each node reports only
-// its own, as in Redis.
+// ACL LOG lists denied commands and failed logins, which each node records for its own clients. In
+// plain mode, the nodes appear as one server, so ACL LOG combines the entries of all nodes. In
+// cluster mode, each node reports only its own, as in Redis.
 
 // Refusals returns the newest entries of ACL LOG.
 func (s *Session) Refusals(most int) []security.Entry {
@@ -44,7 +45,8 @@ func forgetRefusalsHere(s *Session, _ [][]byte) {
 // loginsKept limits the pairs of user and address in CLIENT OPERATOR-LOG LOGINS.
 const loginsKept = 512
 
-// clientOperatorLog implements CLIENT OPERATOR-LOG REFUSED|LOGINS.
+// clientOperatorLog implements CLIENT OPERATOR-LOG REFUSED|LOGINS, with which the manager collects
+// one node's denied requests or logins.
 func clientOperatorLog(s *Session, args [][]byte) {
 	users := s.srv.users
 	switch {

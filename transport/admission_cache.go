@@ -1,9 +1,10 @@
 package transport
 
-// admissionCache holds the last data command that was admitted in plain mode. Pipelines mostly
-// repeat one command, and checking the user, server, shard and free space each time costs as much
-// as changing a key. The next command with the same name therefore skips the checks. The cache is
-// cleared whenever their result could change: when time passes because a batch runs or a round
+// admissionCache holds a session's last data command that was admitted, which means that it passed
+// the checks that precede execution (admission.go). It is not used in cluster mode. Pipelines
+// mostly repeat one command, and checking the user, server, shard and free space each time costs as
+// much as changing a key. The next command with the same name therefore skips the checks. The cache
+// is cleared whenever their result could change: when time passes because a batch runs or a round
 // begins, and when a connection command changes the session.
 type admissionCache struct {
 	node *Node // nil if the cache is empty

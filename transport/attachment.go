@@ -9,7 +9,8 @@ import (
 )
 
 // attachment is a stored string that is written to the socket without being copied to the reply
-// buffer. It is pinned under the shard's lock, and written after the lock has been released.
+// buffer. This speeds up a GET of a large value. The string is pinned under the shard's lock, so
+// that commands that change it work on a copy, and is written after the lock has been released.
 //
 // The layers between a session and its shard parse, discard and repeat replies. They see a
 // placeholder, which is a valid reply that GET never gives. To keep that unambiguous, only a batch

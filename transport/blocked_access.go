@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file applies changes of permissions to blocked commands.
+// A command such as BLPOP or XREAD can block for long, and must not deliver data after its user has
+// lost the ACL permission for it. This file applies changes of permissions to blocked commands.
 //
 // A blocked command may be served on another node, which does not know its user. Checking only the
 // reply would lose the element that a pop has already removed. Therefore:
@@ -25,9 +26,9 @@ import (
 //   - A command is checked before each further attempt.
 //   - A read is checked again before its reply is sent.
 //
-// Only the shard knows whether a stream belongs to a capture, so stream readers carry their rules
-// (fsm.RunAs). If these are outdated, XREADGROUP is withdrawn and sent again. XREAD stays, because
-// a second attempt with the ID "$" could skip entries.
+// Only the shard knows whether a stream belongs to a capture, which reveals changes of other keys,
+// so stream readers carry their rules (fsm.RunAs). If these are outdated, XREADGROUP is withdrawn
+// and sent again. XREAD stays, because a second attempt with the ID "$" could skip entries.
 
 // withdrawTimeout limits how long a change of users waits for blocked commands to end.
 const withdrawTimeout = 500 * time.Millisecond

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// A request above 1 MiB is copied several times on its way through the log, and a reply stays in
+// This file keeps many clients with large requests or replies from exhausting a node's memory. A
+// request above 1 MiB is copied several times on its way through the log, and a reply stays in
 // memory until the client reads it. A per-client limit does not bound the total, and a global limit
 // that closes the client that exceeds it would hit ordinary clients. Large requests therefore share
 // one budget, and large replies another. A session that needs more than is left waits, with the

@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// AUTH first looks for the name among the ACL users, and then asks the directory, if there is one.
-// That may take seconds, so only this session waits. It stops waiting if the client disconnects,
-// and processes no further input meanwhile.
+// AUTH first looks for the name among the ACL users, and then asks the LDAP directory, if there is
+// one. That may take seconds, so only this session waits. It stops waiting if the client
+// disconnects, and processes no further input meanwhile.
 //
 // A transaction cannot wait for the directory, because all of its permissions are checked before
 // its first command runs.

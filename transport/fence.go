@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
+// FENCE runs a command or transaction only if the client still holds a lease, an expiring lock that
+// is identified by a key and a token. A client that has lost its lease without noticing thus cannot
+// write. The shard checks the token (fsm/cmd_fence.go), and this file is the session's side.
+//
 // A session checks FENCE key token [ATTACH] command in two parts. Permissions apply separately to the
 // lease and to the command. Routing and all other checks apply to the whole, which is a write.
 

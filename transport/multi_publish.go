@@ -8,10 +8,12 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// Other connection commands run after the transaction (splice.go). For PUBLISH that is too
-// late: the message of a later transaction could overtake it. So in a transaction that writes, it
-// becomes an operation that the shard runs at the commit. Its receivers are counted just before,
-// because one may unsubscribe as soon as it has the message.
+// This file makes messages that are published inside MULTI arrive in the order of the commits.
+// Connection commands, which the session runs instead of a shard, normally leave a placeholder in
+// the transaction and run after it (splice.go). For PUBLISH that is too late: the message of a
+// later transaction could overtake it. So in a transaction that writes, it becomes an operation
+// that the shard runs at the commit. Its receivers are counted just before, because one may
+// unsubscribe as soon as it has the message.
 
 // publishAtCommit replaces the placeholders of PUBLISH and SPUBLISH in op by such operations.
 func (s *Session) publishAtCommit(tx *transaction, op *fsm.Op) {

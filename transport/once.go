@@ -5,6 +5,9 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// ONCE makes it safe to retry a write whose outcome is unknown. The shard stores the reply under an
+// ID that the client has chosen, and answers a retry with that reply instead of running it again.
+//
 // A session treats ONCE id command [arg ...] like the inner command for permissions, routing and
 // admission. The state machine gets it in the form described in fsm/cmd_once.go. With MULTI, the ID
 // belongs to the transaction, which is sent as a single command.

@@ -9,8 +9,10 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// This file is the session's side of the contract with shards: how it describes a client's commands
-// to them, and what it requires of their replies.
+// A session, which serves one client connection, turns each data command into an operation
+// (fsm.Op), and passes them in batches (fsm.Unit) to the shards that have their keys. This file is
+// the session's side of the contract with shards: how it describes a client's commands to them, and
+// what it requires of their replies.
 
 // fillOp completes an operation that has its arguments, database and slots.
 func (s *Session) fillOp(op *fsm.Op, node *Node, user *security.User) {

@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// Tools such as backup must reach every node of a cluster, but the operator socket leads to only
-// one. After CLIENT OPERATOR-NODE, that node relays the connection to another, which serves it as
-// an operator connection. The relay uses the peer port, on which nodes already authenticate each
-// other.
+// The operator socket is a node's local Unix socket for administration, whose connections need no
+// password and bypass ACLs. Tools such as backup must reach every node of a cluster, but the
+// operator socket leads to only one. After CLIENT OPERATOR-NODE, that node relays the connection to
+// another, which serves it as an operator connection. The relay uses the peer port, on which nodes
+// already authenticate each other.
 //
 // A temporary ACL user on the client port would need no relay. But tenants would see that user and
 // could kill its connections, and the tool would need the cluster's certificates.

@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// MONITOR shows the commands of all nodes' clients. A node with monitoring clients polls the other
-// nodes. Each of those buffers a limited amount of lines, for as long as it is being polled. A
-// failed node therefore leaves no state behind, and a slow one costs bounded memory, like a
-// monitoring client.
+// In plain (non-cluster) mode, several nodes appear as one server, so MONITOR shows the commands of
+// all nodes' clients. A node with monitoring clients polls the other nodes. Each of those buffers a
+// limited amount of lines, for as long as it is being polled. A failed node therefore leaves no
+// state behind, and a slow one costs bounded memory, like a monitoring client.
 
 const (
 	monitorBufferLimit   = 8 << 20                // bytes buffered per node; further lines are dropped

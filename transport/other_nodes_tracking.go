@@ -2,8 +2,10 @@ package transport
 
 import "strconv"
 
-// CLIENT TRACKING with REDIRECT may name a client of another node. That node delivers the
-// invalidations, and reports whether the client is still connected.
+// For client-side caching, CLIENT TRACKING with REDIRECT sends the names of changed keys
+// (invalidations) to a second connection. In plain (non-cluster) mode, several nodes appear as one
+// server, so that connection may be a client of another node. That node delivers the invalidations,
+// and reports whether the client is still connected.
 
 // hasElsewhere returns the other node to which a client is connected, or "".
 func (s *Server) hasElsewhere(id int64) string {

@@ -14,7 +14,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file has what search commands need from a session.
+// Queries such as FT.SEARCH name no keys, and gather their results from all shards, outside a
+// session's normal batches. This file keeps them atomic inside MULTI: it pauses other clients'
+// writes or, if the transaction itself writes, runs them in the shard where that is possible. It
+// also checks ACLs against an index's key prefixes and the keys that a query finds.
 
 const errQueryWithWrites = "EXECABORT Transaction discarded because a search query cannot be combined with " +
 	"writes or scripts. Send them in a pipeline without MULTI"

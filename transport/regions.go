@@ -6,7 +6,9 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// This file has what package regions needs to know about a server's clients and its other nodes.
+// Package regions replicates data between separate servers, called regions. This file tells it
+// whether clients have access without a password, and carries its requests to the other nodes of
+// the local server.
 
 // Anonymous reports whether a client is connected without a password or a certificate.
 func (s *Server) Anonymous(client int64) bool {

@@ -10,9 +10,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file tells a shard's lease clock whether holders can renew (store/lease_clock.go). It keeps
-// no list of reasons. A probe, which is a session without a client, passes a renewal through
-// checkServer, so any refusal that is added there also stops the clock.
+// A lease (LEASE ACQUIRE) is a lock that expires unless its holder renews it. So that an outage
+// does not end leases, their clock stops while the server refuses renewals. This file tells a
+// shard's lease clock whether holders can renew (store/lease_clock.go). It keeps no list of
+// reasons. A probe, which is a session without a client, passes a renewal through checkServer, so
+// any refusal that is added there also stops the clock.
 
 // AssignedSlot stands for any assigned slot in a call of Options.ClusterDown.
 const AssignedSlot = -1

@@ -10,10 +10,12 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// Redis and Valkey use incompatible RDB formats for hashes with expiring fields, and older servers
-// support neither. A replica gets the format that it can read, if it identifies itself. Valkey 8.0
-// and later send REPLCONF version, and Redis 8.0 and later announce a unique capability. Redis 7.4
-// looks like 7.0. replica_guard.go handles replicas that cannot read the data.
+// A Redis or Valkey server can replicate from Quorate, beginning with an RDB file whose format is
+// chosen here. Redis and Valkey use incompatible RDB formats for hashes with expiring fields, and
+// older servers support neither. A replica gets the format that it can read, if it identifies
+// itself. Valkey 8.0 and later send REPLCONF version, and Redis 8.0 and later announce a unique
+// capability. Redis 7.4 looks like 7.0. replica_guard.go handles replicas that cannot read the
+// data.
 
 // reader is what a replica has revealed about its software.
 type reader struct {

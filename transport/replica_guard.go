@@ -9,9 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// A Redis or Valkey replica must never get what it does not understand. It replaces its data before
-// it finds that it cannot load a file, and it discards unknown commands while its offset advances.
-// Such a replica gets an error instead of the file, or is disconnected before the command.
+// A Redis or Valkey server that replicates from Quorate gets an RDB file and then a stream of
+// commands, but may lack some of Quorate's value types. The replica must never get what it does not
+// understand. It replaces its data before it finds that it cannot load a file, and it discards
+// unknown commands while its offset advances. Such a replica gets an error instead of the file, or
+// is disconnected before the command.
 //
 // Quorate 0.6.0 and 0.7.0 send exactly the handshake of Valkey 9.0.0. Refusing both would break
 // those followers, and trusting both would destroy Valkey's data. They differ in two later steps:

@@ -9,14 +9,16 @@ import (
 	"github.com/quorate/quorate/internal/budget"
 )
 
-// Limits.ReplyBuffers bounds the replies of all clients. Each session has a meter, which the state
-// machine charges for every large reply that it produces. The session itself charges the others,
-// such as those from another node. If a reply does not fit:
+// Replies stay in memory until their clients read them, so many slow clients could exhaust it.
+// Limits.ReplyBuffers therefore bounds the replies of all clients. Each session has a meter, which
+// the state machine charges for every large reply that it produces. The session itself charges the
+// others, such as those from another node. If a reply does not fit:
 //
 //   - A batch that can be repeated drops its replies, waits for its turn and runs again.
 //   - Any other reply is replaced with an error by the state machine, or its client is closed.
 //
-// Meanwhile the janitor closes the clients that hold memory without reading.
+// Meanwhile the janitor, a periodic check of all sessions, closes the clients that hold memory
+// without reading.
 
 // repeatable reports whether running the batch twice has the same effect as running it once.
 func (b *batch) repeatable() bool {

@@ -5,7 +5,9 @@ import (
 	"strconv"
 )
 
-// A transaction that was started with ONCE or FENCE is sent as a single command (fsm/wrapped.go).
+// "ONCE id MULTI" starts a transaction that a retry does not run again, and "FENCE key token MULTI"
+// one that runs only while the client holds a lease. The shard must check these conditions for the
+// whole transaction, so EXEC sends it as a single command (fsm/wrapped.go).
 
 // wrapTx returns that command, or an error reply if the transaction cannot be wrapped.
 func (s *Session) wrapTx(tx *transaction) (args [][]byte, problem string) {

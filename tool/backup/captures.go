@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// A capture (CHANGES CREATE) records changes of keys in a stream, which has the capture's name. A
+// backup omits those streams, but stores the definitions, so that a restore can create the captures
+// again. This file fetches, encodes and decodes the definitions.
+
 // auxCapture is the auxiliary RDB field that holds one capture's definition as JSON. These fields
 // are in the file that has slot 0. In the manifest, they would reveal key names of an encrypted
 // backup, and earlier releases would reject the backup instead of ignoring them.

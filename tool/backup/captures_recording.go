@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// A capture (CHANGES CREATE) records changes of keys in a stream, so one on the target server would
+// also record the keys that a restore writes. This file avoids that where possible for a restore
+// with --flush. A reset is a stream entry that tells readers to rebuild their copy of the data.
+//
 // After a flush, a capture's readers need one reset instead of a copy of every key. No command
 // pauses a capture, but dropping it and creating it again has that effect. This is safe only if the
 // capture has no consumer groups, and if the backup defines it, so that repeating an interrupted

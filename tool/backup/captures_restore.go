@@ -10,10 +10,12 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 )
 
-// A restore creates the backup's captures last, so that their streams do not fill up with the
-// restored keys. The server's own captures stay, as they do after FLUSHALL, because dropping one
-// would destroy its consumer groups. Only a capture whose name the backup needs is dropped. See
-// also planRecording.
+// This file restores captures (CHANGES CREATE) from their definitions in a backup. A capture
+// records changes of keys in a stream, which is a key with the capture's name and retains up to
+// KEEP bytes. A restore creates the backup's captures last, so that their streams do not fill up
+// with the restored keys. The server's own captures stay, as they do after FLUSHALL, because
+// dropping one would destroy its consumer groups. Only a capture whose name the backup needs is
+// dropped. See also planRecording.
 
 // A capturePlan is what a restore will do about captures.
 type capturePlan struct {

@@ -13,8 +13,10 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// The manifest records the size and SHA-256 of each file as it is stored, so the files can be
-// checked as a stream, without a key and without decoding any value.
+// This file detects missing or damaged backup files, both after writing a backup and for "quorate
+// verify --files-only". The backup's manifest records the size and SHA-256 of each file as it is
+// stored, so the files can be checked as a stream, without a decryption key and without decoding
+// any value.
 
 var errNoChecksums = errors.New("has no manifest with the SHA-256 of its files")
 

@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// A server may evict a key after it has accepted it, so a restore looks for each key at its end.
+// This file counts how many of a backup's keys exist after a restore, for its final report. A
+// server may evict a key after it has accepted it, so a restore looks for each key at its end.
 // DBSIZE would be cheaper, but it includes the keys of other clients.
 
 // count sets Existing, Expired and Missing in the result, whose Written and Busy must be final.

@@ -17,10 +17,11 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// An inventory compares each backup's directory listing with its manifest. That takes two requests
-// per backup and finds deleted and truncated files. Reading the files would also find changed
-// bytes, but would download the whole location for every listing: VerifyOptions.FilesOnly does that
-// for one backup.
+// An inventory tells the user which backups and log archives a location (a directory or URL) holds,
+// and which backups are damaged. It compares each backup's directory listing with its manifest,
+// which names the backup's files and their sizes. That takes two requests per backup and finds
+// deleted and truncated files. Reading the files would also find changed bytes, but would download
+// the whole location for every listing: VerifyOptions.FilesOnly does that for one backup.
 
 // parallelListings is the number of directories that are examined at the same time.
 const parallelListings = 8

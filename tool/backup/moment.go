@@ -25,6 +25,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// A log archive holds snapshots and the committed Raft entries of each shard, for point-in-time
+// restores. A restore point (a "moment") is a consistent position in the logs of all shards.
+//
 // This file converts a restore point of a log archive into an ordinary backup in a local temporary
 // directory, which is then restored and verified like any other. The target can therefore have
 // different shards, and is not changed until all required archive files have been checked.

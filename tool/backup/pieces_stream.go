@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// A restore rebuilds a value that is too large for one RESTORE with ordinary commands, in batches
+// called pieces (pieces.go). This file does that for a stream, including the pending entries of its
+// consumer groups: those that were delivered but not acknowledged.
+//
 // XCLAIM makes only existing entries pending. A pending entry that was trimmed or deleted is
 // therefore added as a placeholder, claimed, and removed again.
 

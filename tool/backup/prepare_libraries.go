@@ -5,9 +5,11 @@ import (
 	"strings"
 )
 
-// Whether a library loads depends on the target's Lua engine, so the target is asked. No server has
-// a dry run for FUNCTION LOAD. The check therefore sends the library with a last statement that
-// fails: the server stores nothing, and its error shows whether it got that far.
+// Before a restore changes the target server, it warns of the backup's function libraries (FUNCTION
+// LOAD) that it will have to skip. Whether a library loads depends on the target's Lua engine, so
+// the target is asked. No server has a dry run for FUNCTION LOAD. The check therefore sends the
+// library with a last statement that fails: the server stores nothing, and its error shows whether
+// it got that far.
 
 // undefinedGlobal is the variable that the last statement reads. The error reply names it.
 const undefinedGlobal = "quorate_restore_check"

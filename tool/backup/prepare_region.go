@@ -10,9 +10,14 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 )
 
+// The target of a restore may be one of several regions: separate servers that replicate each
+// other. This file checks in advance that the restore can finish there, so that it does not fail
+// after deleting the old data. In the reply of REGIONS, "homes" lists the key patterns and the
+// primary region that executes the writes for each.
+//
 // A secondary region forwards writes and FLUSHALL to the primary region, but refuses to define
-// search indexes and captures. The checks prefer the restore's own command families, because the
-// user may have no permission for REGIONS.
+// search indexes and captures (streams of key changes). The checks prefer the restore's own command
+// families, because the user may have no permission for REGIONS.
 
 // secondaryRefusal starts the error reply of a secondary region.
 const secondaryRefusal = "ERR this is not the primary region"

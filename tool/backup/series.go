@@ -213,8 +213,9 @@ func newestIntact(ctx context.Context, p *place.Place, all []Saved, series strin
 	}
 }
 
-// Alternative returns a sentence that names the newest good backup that is older than the given
-// one of the same series, or says that there is none. It returns "" if it cannot find out.
+// Alternative returns a sentence that names the newest backup of the same series that is older than
+// the given one, is marked as good, and still has all its files with their recorded sizes. If there
+// is none, the sentence says so. Alternative returns "" if it cannot find out.
 func Alternative(ctx context.Context, from, id string, o place.Options) string {
 	series, at, ok := parseID(id)
 	if !ok {

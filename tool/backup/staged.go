@@ -15,8 +15,11 @@ import (
 	"github.com/quorate/quorate/internal/staging"
 )
 
-// This file is the client of an atomic restore, which fsm/staging.go explains. All STAGE commands may be
-// repeated, at any node.
+// An atomic restore replaces all of a server's data or none of it. The tool first uploads (stages)
+// the backup while clients still use the old data, then commits the switch in all shards, and waits
+// until they have loaded the new data (fsm/staging.go). This file is the tool's side, and falls
+// back to ordinary commands if STAGE is unavailable. All STAGE commands may be repeated, at any
+// node.
 
 // stagedRestore implements staging.Client.
 type stagedRestore struct {

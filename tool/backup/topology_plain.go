@@ -8,9 +8,11 @@ import (
 	"strings"
 )
 
-// Nodes that have joined a plain server with REPLICAOF refuse writes unless they are the primary, so a
-// restore follows the addresses in INFO. Those may lead elsewhere from this machine, or to a Redis
-// server. A node is therefore used only if it has the cluster ID of the one that the user has named.
+// This file finds the node to which a restore sends its writes if the target is a plain server, one
+// that is not in cluster mode. Nodes that have joined a plain server with REPLICAOF refuse writes
+// unless they are the primary, so a restore follows the addresses in INFO. Those may lead elsewhere
+// from this machine, or to a Redis server. A node is therefore used only if it has the cluster ID
+// of the one that the user has named.
 
 // maxMembers limits the addresses that a server can make the tool try.
 const maxMembers = 64

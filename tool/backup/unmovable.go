@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// Before a restore writes anything, it finds the keys that cannot move from the backup to the
+// target server. It then fails or, with --skip-unsupported, leaves them out. A class is a set of
+// values that a server accepts or refuses as a whole, such as hashes with expiring fields.
+//
 // A key cannot move if this program cannot decode it, if the server refuses its class, if no
 // command can carry it, or if it needs a primary region and has none. The first reading of the
 // source collects a sample of each class. Only if it finds an obstacle is the source read again,

@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/glob"
 )
 
+// This file finds, before a restore, the keys that a server with several regions cannot take. Each
+// key is written either by one primary region or by all regions (active-active), which merge their
+// writes. A large value is built under a temporary key and then renamed, so one region must be able
+// to write both keys.
+
 // findWithoutRegion adds the keys that an active-active database would refuse, because their type
 // cannot be merged and they have no primary region. It probes the real keys. If a key exists or the
 // server is full, the probe has no answer, and the patterns of REGIONS decide. It also adds the large

@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A node joins a plain server in one of two ways. With quorate-initial-nodes it joins
+// This file adds a node to a plain server, whose nodes appear to clients as one Redis server
+// instead of a cluster. A node joins in one of two ways. With quorate-initial-nodes it joins
 // automatically, over the peer port, and then behaves like the original nodes. Without that
 // directive it runs as a separate server until it gets REPLICAOF. It then logs in to the client
 // port as a Redis replica does, and refuses writes like one.

@@ -11,10 +11,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Two things determine how many slots a node serves: the migrations that this file starts, and the
-// automatic placement of primaries (slots/leaders.go). With dense placement one node leads all
-// shards, so rebalancing does nothing. Otherwise each round waits for the primaries to settle and
-// then moves slots, until a round finds nothing to move.
+// This file implements "quorate cluster rebalance", which spreads the hash slots over the nodes,
+// for example after one was added. Two things determine how many slots a node serves: the
+// migrations that this file starts, and the automatic placement of primaries (slots/leaders.go).
+// With dense placement one node leads all shards, so rebalancing does nothing. Otherwise each round
+// waits for the primaries to settle and then moves slots, until a round finds nothing to move.
 
 // maxRounds is the number of rounds of migrations after which Rebalance fails.
 const maxRounds = 5

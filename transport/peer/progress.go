@@ -12,9 +12,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A large frame on a slow link delays its own answer, and every heartbeat behind it. Its receiver
-// therefore sends a notice while bytes arrive, and both ends count that as a sign of life. Entries
-// need no deadline then: they fail only with a connection on which nothing moves.
+// This file keeps a slow transfer between nodes from being mistaken for a failed node. Raft
+// messages and other calls share a connection, on which each is sent as a frame. A large frame on a
+// slow link delays its own answer, and every heartbeat behind it. Its receiver therefore sends a
+// notice while bytes arrive, and both ends count that as a sign of life. Entries need no deadline
+// then: they fail only with a connection on which nothing moves.
 //
 // A deadline that grows with the size would be simpler, but it assumes a bandwidth. Below that, the
 // transfer starts again forever. The sender's own writes prove little, because they end in a buffer.

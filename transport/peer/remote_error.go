@@ -12,9 +12,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// An error travels as its text. If the caller understands codes (Options.ErrorCodes), a service's
-// error also carries the code of each known error that it wraps, and only the codes count. An error
-// without codes is recognized by the texts that releases before 0.7.0 send.
+// This file carries the error of a request's handler back to the calling node, so that errors.Is
+// works there and the caller can decide whether to retry. An error travels as its text. If the
+// caller understands codes (Options.ErrorCodes), a service's error also carries the code of each
+// known error that it wraps, and only the codes count. An error without codes is recognized by the
+// texts that releases before 0.7.0 send.
 //
 // A handler may fail because its own call to a third node failed. That says nothing about the
 // caller's request: ErrNotDelivered, in particular, would falsely promise that the handler did not

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// A connection can outlive the secret or the TLS setting with which it was opened, so both ends
-// periodically review their multiplexed connections. If a connection's authentication is outdated,
-// the dialer opens a replacement. The old one stays open until its calls are answered, so callers
-// are not affected. A connection whose authentication is no longer valid at all, for example
-// because its key has been dropped, is closed after a grace period.
+// Nodes authenticate each other when they connect, with a shared secret or TLS, and both can be
+// reconfigured while they run. A connection can outlive the secret or the TLS setting with which it
+// was opened, so both ends periodically review their multiplexed connections. If a connection's
+// authentication is outdated, the dialer opens a replacement. The old one stays open until its
+// calls are answered, so callers are not affected. A connection whose authentication is no longer
+// valid at all, for example because its key has been dropped, is closed after a grace period.
 //
 // Streams and snapshot transfers are not reviewed. They cannot move to another connection, so
 // closing them would abort a running backup or transfer whenever the secret is rotated.

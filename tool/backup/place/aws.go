@@ -18,10 +18,11 @@ import (
 	"gopkg.in/ini.v1"
 )
 
-// Credentials come from the same sources as those of the AWS CLI, except for metadata addresses,
-// which are never contacted. minio-go reads static keys and SSO profiles. It ignores role_arn and
-// cannot run every credential_process, so aws_sts.go and aws_process.go do that. The AWS SDK covers
-// all of them, but is several times as large (see doc.go) and falls back to the metadata address.
+// This file finds the AWS credentials for a backup location in S3. They come from the same sources
+// as those of the AWS CLI, except for metadata addresses, which are never contacted. minio-go reads
+// static keys and SSO profiles. It ignores role_arn and cannot run every credential_process, so
+// aws_sts.go and aws_process.go do that. The AWS SDK covers all of them, but is several times as
+// large (see doc.go) and falls back to the metadata address.
 
 // awsLogin finds the credentials that sign S3 requests.
 type awsLogin struct {

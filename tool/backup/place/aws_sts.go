@@ -18,9 +18,10 @@ import (
 	"github.com/minio/minio-go/v7/pkg/signer"
 )
 
-// The two STS requests are made here, with minio-go's signer. Its own STS clients drop the HTTP
-// status, which decides about retries, and cannot name the session of a web identity, which trust
-// policies may require.
+// If a backup location in S3 is accessed through an IAM role, temporary credentials come from the
+// AWS Security Token Service (STS). AssumeRole and AssumeRoleWithWebIdentity requests are made
+// here, with minio-go's signer. Its own STS clients drop the HTTP status, which decides about
+// retries, and cannot name the session of a web identity, which trust policies may require.
 
 // awsRole is an IAM role, and the proof of identity with which it is assumed.
 type awsRole struct {

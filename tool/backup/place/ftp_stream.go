@@ -11,8 +11,10 @@ import (
 	"github.com/jlaffaye/ftp"
 )
 
-// A large file normally goes to an FTP server in one transfer per piece, with REST and STOR. The
-// server acknowledges each piece, so after a broken connection only one piece is sent again.
+// Backup files are uploaded while they are being produced, in pieces of several MiB that are
+// buffered in memory. A large file normally goes to an FTP server in one transfer per piece, with
+// REST and STOR. The server acknowledges each piece, so after a broken connection only one piece is
+// sent again.
 //
 // Some servers refuse to restart uploads, among them ProFTPD in its default configuration. They get
 // the whole file in one STOR, which cannot be resumed. Using one STOR everywhere, and REST only after

@@ -10,10 +10,11 @@ import (
 	"github.com/jlaffaye/ftp"
 )
 
-// A log archive deletes files by their age. Servers without MLSD, such as vsftpd, list times without
-// seconds, year or time zone, so each file's time is requested with MDTM (RFC 3659). That costs a
-// round trip per file, and an archive has thousands, so times are cached while a file's line in the
-// listing stays the same.
+// This file finds the modification times of files on an FTP server. A log archive, the continuous
+// backup of the Raft logs, needs them because it deletes files by their age. Servers without MLSD,
+// such as vsftpd, list times without seconds, year or time zone, so each file's time is requested
+// with MDTM (RFC 3659). That costs a round trip per file, and an archive has thousands, so times
+// are cached while a file's line in the listing stays the same.
 
 // ftpTimes holds the modification times of the directory that was listed last. Safe for concurrent
 // use.

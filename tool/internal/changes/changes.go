@@ -1,5 +1,8 @@
 // Package changes prints the entries of a capture, for "quorate changes".
 //
+// A capture is a stream in which the server records changes of keys. A reset is an entry that tells
+// the reader that changes may be missing.
+//
 // The only state is the ID of the last printed entry, so any request can be repeated at any node.
 // That ID can decrease, because a reset restarts a reader whose ID the stream never had.
 package changes

@@ -1,9 +1,11 @@
 package lock
 
-// A signal to this process alone must be forwarded. One to the whole process group or service has
-// reached the program already, and many programs skip their cleanup if it arrives twice. The kernel
-// does not say which kind a signal is, so an idle child serves as a witness: it dies of the second
-// kind only. It is cat instead of this executable, so that "pkill quorate" does not match it.
+// "quorate lock" runs a program while it holds a lease on the server, and that program should get
+// each signal exactly once. A signal to this process alone must be forwarded. One to the whole
+// process group or service has reached the program already, and many programs skip their cleanup if
+// it arrives twice. The kernel does not say which kind a signal is, so an idle child serves as a
+// witness: it dies of the second kind only. It is cat instead of this executable, so that "pkill
+// quorate" does not match it.
 
 import (
 	"os"

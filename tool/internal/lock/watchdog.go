@@ -1,5 +1,9 @@
 package lock
 
+// "quorate lock" runs a program while it holds a lease, a lock that expires unless it is renewed.
+// The program must stop before another holder can start, even if "quorate lock" is killed or
+// suspended. A separate watchdog process therefore enforces a deadline, which each renewal extends.
+//
 // The watchdog is the program's parent. It kills its descendants at the deadline, or when the
 // socket to "quorate lock" closes. Linux's parent-death signal alone would not do: it misses the
 // program's children, and is not sent when the parent is suspended.
