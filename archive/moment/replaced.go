@@ -50,7 +50,8 @@ func (a *Archive) replacedFrom(ctx context.Context, g *group, f *file, term uint
 			if err != nil {
 				return 0, err
 			}
-			if from = min(from, firstConflict(old, terms)); later.Index <= f.Index && len(terms) > 0 {
+			// If even the first entry differs, the loss may begin in an earlier file.
+			if from = min(from, firstConflict(old, terms)); later.Index <= f.Index && len(terms) > 0 && from > later.Index {
 				break
 			}
 		}

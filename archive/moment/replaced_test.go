@@ -200,3 +200,16 @@ func TestLostEntriesDoNotFillGap(t *testing.T) {
 		}
 	}
 }
+
+func TestLossSpansSeveralFiles(t *testing.T) {
+	old, _ := logUpTo(t, 100, 100)
+	now, after := logUpTo(t, 80, 95)
+	files := memory{}
+	putLog(t, files, 1, 1, old[:180])
+	putLog(t, files, 1, 1, old[180:])
+	putLog(t, files, 1, 2, now[160:170])
+	putLog(t, files, 1, 2, now[170:])
+	if got, err := restoredList(t, files, Wish{At: crashed + 1003}); err != nil || !slices.Equal(got, after[:82]) {
+		t.Errorf("got %v, %v, want %v", got, err, after[:82])
+	}
+}
