@@ -213,3 +213,18 @@ func TestLossSpansSeveralFiles(t *testing.T) {
 		t.Errorf("got %v, %v, want %v", got, err, after[:82])
 	}
 }
+
+func TestShardWithoutLossResumesFirst(t *testing.T) {
+	old, _ := logUpTo(t, 100, 100)
+	now, _ := logUpTo(t, 80, 95)
+	files := memory{}
+	putLog(t, files, 1, 1, old[:160])
+	putLog(t, files, 2, 1, old)
+	putLog(t, files, 1, 2, now[160:])
+	putLog(t, files, 2, 2, []archive.Record{{Index: 81, Term: 2}, {At: crashed + 1015, Index: 81}})
+	for at, want := range map[int64]Cut{crashed + 500: {1: 80, 2: 100}, crashed + 1005: {1: 85, 2: 81}} {
+		if m, err := open(t, files).Find(t.Context(), Wish{At: at}); err != nil || !maps.Equal(m.Cut, want) {
+			t.Errorf("at %d: got %+v, %v, want %v", at, m, err, want)
+		}
+	}
+}

@@ -23,7 +23,7 @@ type loss struct {
 
 // lossAfter returns the entries that a shard lost at the end of a term.
 func (a *Archive) lossAfter(ctx context.Context, g *group, term uint64) (loss, error) {
-	i := slices.IndexFunc(g.writers, func(files []*file) bool { return files[0].Term == term })
+	i := g.writerOf(term)
 	if i <= 0 {
 		return loss{}, nil
 	}
@@ -48,10 +48,11 @@ func (l loss) kept(s restorePoint) restorePoint {
 	return restorePoint{at: s.at, index: min(s.index, l.from-1), term: l.term}
 }
 
-// firstWriteAfter returns the timestamp of the first write after a loss, or 0 if there is none.
-func (a *Archive) firstWriteAfter(ctx context.Context, g *group, l loss) (at int64, err error) {
-	err = a.walk(ctx, g, l.from, l.term, func(r archive.Record) error {
-		if len(r.Data) == 0 {
+// firstWrite returns the timestamp of the first write with a term above old, or 0 if there is none.
+// It searches the log of the leader in term, starting at the entry from.
+func (a *Archive) firstWrite(ctx context.Context, g *group, from, term, old uint64) (at int64, err error) {
+	err = a.walk(ctx, g, from, term, func(r archive.Record) error {
+		if len(r.Data) == 0 || r.Term <= old {
 			return nil
 		}
 		h, _, err := fsm.ParseHeader(r.Data)
@@ -86,7 +87,7 @@ func (a *Archive) pointsAt(ctx context.Context, when int64) (map[uint32]restoreP
 		} else if l.from == 0 || l.at > when {
 			continue
 		}
-		first, err := a.firstWriteAfter(ctx, g, l)
+		first, err := a.firstWrite(ctx, g, l.from, l.term, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -100,7 +101,7 @@ func (a *Archive) pointsAt(ctx context.Context, when int64) (map[uint32]restoreP
 	// would split the transactions among these entries.
 	result := maps.Clone(points)
 	for id, l := range down {
-		if resumed, err := a.anyResumed(ctx, l.at, points); err != nil {
+		if resumed, err := a.anyResumed(ctx, l.at, when, points); err != nil {
 			return nil, err
 		} else if resumed {
 			result[id] = l.kept(points[id])
@@ -109,17 +110,41 @@ func (a *Archive) pointsAt(ctx context.Context, when int64) (map[uint32]restoreP
 	return result, nil
 }
 
-// anyResumed reports whether any shard has dropped lost entries between the time since and its
-// restore point in points.
-func (a *Archive) anyResumed(ctx context.Context, since int64, points map[uint32]restorePoint) (bool, error) {
+// anyResumed reports whether any shard has continued under a new leader between the times since and
+// when. points holds the restore points for when.
+func (a *Archive) anyResumed(ctx context.Context, since, when int64, points map[uint32]restorePoint) (bool, error) {
 	for _, g := range a.groups {
 		s, _, err := a.at(ctx, g, since)
 		if err != nil {
 			return false, err
 		}
-		if l, err := a.lossAfter(ctx, g, s.term); err != nil || l.from != 0 && l.term <= points[g.id].term {
+		l, err := a.lossAfter(ctx, g, s.term)
+		if err != nil || l.from != 0 && l.term <= points[g.id].term {
+			return err == nil, err
+		}
+		if l.from != 0 {
+			continue
+		}
+		// A shard that has lost nothing can be the first to write again.
+		if first, err := a.firstWriteOfSuccessor(ctx, g, s.term); err != nil || since < first && first < when {
 			return err == nil, err
 		}
 	}
 	return false, nil
+}
+
+// firstWriteOfSuccessor returns the timestamp of a shard's first write after a term, or 0 if there
+// is none.
+func (a *Archive) firstWriteOfSuccessor(ctx context.Context, g *group, term uint64) (int64, error) {
+	i := g.writerOf(term)
+	if i <= 0 {
+		return 0, nil
+	}
+	next := g.writers[i-1][0]
+	return a.firstWrite(ctx, g, next.Index, next.Term, term)
+}
+
+// writerOf returns the position of a term's leader in g.writers, or -1.
+func (g *group) writerOf(term uint64) int {
+	return slices.IndexFunc(g.writers, func(files []*file) bool { return files[0].Term == term })
 }
