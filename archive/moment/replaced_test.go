@@ -228,3 +228,18 @@ func TestShardWithoutLossResumesFirst(t *testing.T) {
 		}
 	}
 }
+
+// The hash chain of a new leader's first write refers to an entry before the loss, so it matches.
+func TestLostEntryDoesNotReplaceNoOp(t *testing.T) {
+	old, _ := logUpTo(t, 100, 100)
+	now, _ := logUpTo(t, 80, 81)
+	files := memory{}
+	putLog(t, files, 1, 1, old)
+	name := putLog(t, files, 1, 2, []archive.Record{{Index: 81, Term: 2}})
+	putLog(t, files, 1, 2, []archive.Record{{Index: 82, Term: 2, Data: now[160].Data}, {At: crashed + 1005, Index: 82}})
+	delete(files, name)
+	files[archive.LabelPrefix+name] = nil
+	if got, err := restoredList(t, files, Wish{}); !errors.As(err, new(*Gap)) {
+		t.Errorf("got %v, %v, want a gap", got, err)
+	}
+}

@@ -113,12 +113,21 @@ func (r *replay) run(ctx context.Context) error {
 	if index >= r.to {
 		return nil
 	}
-	last := index
+	last, lastTerm := index, uint64(endless)
+	if from != nil {
+		lastTerm = from.Term
+	}
 	err = r.a.walk(ctx, r.g, index+1, r.term, func(rec archive.Record) error {
 		if rec.At != 0 {
 			return nil
 		}
-		if last = rec.Index; len(rec.Data) > 0 {
+		// Each term begins with a no-op. If that is missing, a lost entry has taken its place.
+		if rec.Term > lastTerm && len(rec.Data) > 0 {
+			if f, found := r.bypassed(rec.Index, lastTerm); found {
+				return r.a.gap(r.g, f.Index, rec.Index-1, 0)
+			}
+		}
+		if last, lastTerm = rec.Index, rec.Term; len(rec.Data) > 0 {
 			if err := r.apply(rec); err != nil {
 				return err
 			}
@@ -184,7 +193,7 @@ func (r *replay) apply(rec archive.Record) error {
 	var panicked *fsm.PanicError
 	var diverged *fsm.DivergedError
 	if errors.As(err, &diverged) && r.baseVerified {
-		if f, found := r.bypassed(rec.Index); found {
+		if f, found := r.bypassed(rec.Index, r.source); found {
 			return r.a.gap(r.g, f.Index, rec.Index-1, 0)
 		}
 	}
@@ -205,12 +214,12 @@ func (r *replay) apply(rec archive.Record) error {
 	return errAgain
 }
 
-// bypassed returns an unusable or missing log file for which an older leader's file has supplied
-// the entries before index. A hash chain mismatch then means that the server had lost these entries.
-func (r *replay) bypassed(index uint64) (archive.File, bool) {
+// bypassed returns an unusable or missing log file for which a file of the term older has supplied
+// the entries before index. If the next entry does not fit them, the server had lost these entries.
+func (r *replay) bypassed(index, older uint64) (archive.File, bool) {
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(r.a.excluded)), r.a.orphans) {
 		f, ok := archive.ParseName(name)
-		if ok && f.Kind == archive.Log && f.Group == r.g.id && f.Index < index && r.source < f.Term && f.Term <= r.a.reading.Term {
+		if ok && f.Kind == archive.Log && f.Group == r.g.id && f.Index < index && older < f.Term && f.Term <= r.a.reading.Term {
 			return f, true
 		}
 	}
