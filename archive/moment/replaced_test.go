@@ -243,3 +243,23 @@ func TestLostEntryDoesNotReplaceNoOp(t *testing.T) {
 		t.Errorf("got %v, %v, want a gap", got, err)
 	}
 }
+
+// A leader that has just stepped down can upload a base that contains entries of its successor.
+func TestOnlyBaseOverlapsNextTerm(t *testing.T) {
+	old, _ := logUpTo(t, 90, 90)
+	now, after := logUpTo(t, 80, 90)
+	for lost, records := range map[bool][]archive.Record{false: now[:164], true: old} {
+		machine := fsm.New(fsm.Options{Databases: 1})
+		for pair := range slices.Chunk(records, 2) {
+			if err := machine.Apply(pair[0].Index, pair[0].Data, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		base := archive.File{Kind: archive.Base, Group: 1, Index: machine.Index(), Node: "a", Term: 1}
+		files := memory{base.Name(): snapshotOf(t, machine)}
+		putLog(t, files, 1, 2, now[160:])
+		if got, err := restoredList(t, files, Wish{}); (err != nil) != lost || !lost && !slices.Equal(got, after) {
+			t.Errorf("lost %v: got %v, %v", lost, got, err)
+		}
+	}
+}

@@ -76,6 +76,7 @@ type replay struct {
 	source       uint64 // the term of the file that supplied the last applied entry; 0: none
 	machine      *fsm.Machine
 	skip         []fsm.Poison
+	doubtful     bool // the base may contain lost entries: see base
 }
 
 // run loads the newest usable base and applies the entries after it. If it returns errAgain, the
@@ -140,12 +141,19 @@ func (r *replay) run(ctx context.Context) error {
 	if err == nil && last < r.to {
 		return r.a.gap(r.g, last+1, 0, 0)
 	}
+	if err == nil && r.doubtful && !r.baseVerified {
+		return r.a.gap(r.g, 1, r.g.logs[0].Index-1, 0)
+	}
 	return err
 }
 
 // base returns the newest usable base up to r.to and r.term, or nil. It skips a base that contains
 // replaced entries, because the replay may end before a hash chain reveals the mismatch.
-func (r *replay) base(ctx context.Context) (*file, error) {
+//
+// A leader that has just stepped down can upload a base with its successor's entries, which looks
+// the same. If there is no other way to start, base returns such a file and sets r.doubtful.
+func (r *replay) base(ctx context.Context) (skipped *file, err error) {
+	r.doubtful = false
 	for _, f := range slices.Backward(r.g.bases) {
 		if f.Index > r.to || f.Term > r.term || r.a.excluded[f.name] != nil {
 			continue
@@ -153,8 +161,12 @@ func (r *replay) base(ctx context.Context) (*file, error) {
 		if replaced, err := r.a.replacedFrom(ctx, r.g, f, r.term); err != nil || replaced > f.Index {
 			return f, err
 		}
+		if f.Index < r.to && r.g.logs[0].Index > 1 {
+			skipped = f
+		}
 	}
-	return nil, nil
+	r.doubtful = skipped != nil
+	return skipped, nil
 }
 
 func (r *replay) restore(ctx context.Context, from *file, o fsm.Options) error {
@@ -187,7 +199,7 @@ func (r *replay) apply(rec archive.Record) error {
 	if !r.baseVerified {
 		h, _, err := fsm.ParseHeader(rec.Data)
 		chain, known := r.machine.ChainAfter(h.Applied)
-		r.baseVerified = err == nil && known && h.Chain == chain
+		r.baseVerified = err == nil && known && h.Chain == chain && (!r.doubtful || h.Applied >= r.from.Index)
 	}
 	err := r.machine.Apply(rec.Index, rec.Data, nil)
 	var panicked *fsm.PanicError
