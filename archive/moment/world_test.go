@@ -78,7 +78,8 @@ func newWorld(t testing.TB, seed uint64) *world {
 // run has an entry with steps applied.
 func (g *member) run(ops ...fsm.Op) { g.runHeld(0, ops...) }
 
-func (g *member) runHeld(hold uint64, ops ...fsm.Op) {
+// entry encodes operations as the next log entry.
+func (g *member) entry(hold uint64, ops []fsm.Op) []byte {
 	m := g.machine
 	h := fsm.Header{Rules: rules.Newest, Time: max(m.Now(), g.w.now+g.skew), Seed: g.w.r.Uint64(), Origin: 1, Applied: m.Index(), Chain: m.Chain()}
 	data := fsm.AppendHeader(nil, h)
@@ -86,6 +87,11 @@ func (g *member) runHeld(hold uint64, ops ...fsm.Op) {
 		data = fsm.AppendHeld(data, hold)
 	}
 	data, _ = fsm.AppendUnit(data, &fsm.Unit{Ops: ops, Reply: &resp.Writer{}}, 0, h.Time, h.Applied)
+	return data
+}
+
+func (g *member) runHeld(hold uint64, ops ...fsm.Op) {
+	m, data := g.machine, g.entry(hold, ops)
 	if err := m.Apply(m.Index()+1, data, nil); err != nil {
 		g.w.t.Fatal(err)
 	}
