@@ -16,6 +16,10 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file verifies a log archive without restoring it. A shard can be restored at the times for
+// which it has a base (a snapshot) and an unbroken log after that base. The archive's restorable
+// periods, or spans, are those that all shards with slots have in common.
+
 // Report is the result of [Archive.Check].
 type Report struct {
 	Groups   []GroupReport

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// This file turns the target of a point-in-time restore into a cut: the last log entry to replay in
+// each shard. It starts from the archived restore points, which record a shard's commit index at a
+// time. It then examines the nearby steps, the parts of cross-shard operations in each log, so that
+// the cut splits no transaction or slot migration.
+
 // Wish is a restore target: either a time, or the point just before one entry. The zero value
 // requests the latest restore point.
 type Wish struct {

@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/archive"
 )
 
+// This file verifies a log archive without its decryption key. It relies on unencrypted metadata:
+// each base (a snapshot) and log file has a label with its checksum and last entry, and each node's
+// checkpoint records how far it has archived its shards.
+
 // FilesReport is the result of a check that needs no key.
 type FilesReport struct {
 	Checked   int // files that match their labels

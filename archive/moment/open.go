@@ -20,6 +20,10 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// This file opens a log archive for a point-in-time restore. Each shard has bases (snapshots) and
+// log files. Labels hold their checksums, and checkpoints record how far the logs reach. An
+// unreadable file is excluded and the operation restarts, because others may have the same entries.
+
 // Place is the backup location that stores an archive. It retries transient failures itself.
 type Place interface {
 	// Files returns the size of each file, by name.

@@ -16,6 +16,10 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file rebuilds the data for a point-in-time restore. For each shard, it loads a base (an
+// archived snapshot), replays the log up to the restore point, and resolves the cross-shard
+// transactions and slot migrations that were in progress.
+
 // State is a shard's data at a restore point.
 type State struct {
 	Group   uint32
