@@ -124,7 +124,10 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 		return store.ErrLoading
 	case !s.hasRegions():
 		return local.Do(u)
-	case isSwap(u.Ops[0]), s.Merges && slices.ContainsFunc(u.Ops[0].Tx, isSwap):
+	case u.Ops[0].Cmd == swapdb, s.Merges && slices.ContainsFunc(u.Ops, hasSwap):
+		if n := slices.IndexFunc(u.Ops, hasSwap); n > 0 {
+			return u.RunFirst(n, ss.Do)
+		}
 		u.Reply.Error(errSwap)
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
@@ -174,7 +177,7 @@ var (
 	scriptCacheReads = []*fsm.Command{fsm.CommandOf("EVALSHA_RO"), fsm.CommandOf("SCRIPT EXISTS")}
 )
 
-func isSwap(op fsm.Op) bool { return op.Cmd == swapdb }
+func hasSwap(op fsm.Op) bool { return op.Cmd == swapdb || slices.ContainsFunc(op.Tx, hasSwap) }
 
 // needsPrimary reports whether a batch cannot run in a secondary region.
 func needsPrimary(u *fsm.Unit) bool {

@@ -118,6 +118,21 @@ func TestStreamOfAll(t *testing.T) {
 	equal(eu, us)
 }
 
+// TestPipelinedSwap checks that SWAPDB is refused permanently if it follows another write in a batch.
+func TestPipelinedSwap(t *testing.T) {
+	t.Parallel()
+	c := active(t, "eu", "us")[0].client(0)
+	for _, line := range []string{"INCR n", "SWAPDB 0 1", "INCR n", "MULTI", "SWAPDB 0 1", "EXEC"} {
+		c.Send(words(line)...)
+	}
+	c.send("INCR n")
+	for _, want := range []string{"1", "-ERR SWAPDB", "2", "OK", "QUEUED", "-ERR SWAPDB", "3"} {
+		if got := c.receive(); !strings.HasPrefix(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 // TestKeysWithHome: they are linearizable wherever they are used, and wait while their home isn't reached.
 func TestKeysWithHome(t *testing.T) {
 	t.Parallel()
