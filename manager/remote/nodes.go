@@ -40,14 +40,28 @@ func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent 
 		why, moving := []string{}, false
 		for _, d := range v.Databases {
 			if v.has(node, d.ID) {
-				moving = moving || d.Reason == "" || progressing.MatchString(d.Reason) && !d.unavailable()
-				why = append(why, fmt.Sprintf("%s has not moved yet: %s", d.Name, d.Reason))
+				failed := v.failedServers(d)
+				moving = moving || d.Reason == "" || progressing.MatchString(d.Reason) && !d.unavailable() && failed == ""
+				why = append(why, fmt.Sprintf("%s has not moved yet: %s", d.Name, d.Reason+failed))
 			}
 		}
 		stays = Clean(strings.Join(why, "; "))
 		return !moving
 	})
 	return stays, err
+}
+
+// failedServers describes a database's servers that do not run, each in parentheses.
+func (v *View) failedServers(d *Database) string {
+	var text strings.Builder
+	for _, id := range v.NodeIDs() {
+		for _, problem := range v.Nodes[id].Problems {
+			if strings.HasPrefix(problem, fmt.Sprintf("database-%d-", d.ID)) {
+				fmt.Fprintf(&text, " (node %d: %s)", id, problem)
+			}
+		}
+	}
+	return text.String()
 }
 
 func (c *Client) act(ctx context.Context, node int, action string) error {

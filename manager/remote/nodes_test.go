@@ -16,24 +16,43 @@ func TestMaintainWaitsForProgress(t *testing.T) {
 		"node 3 has the only replica":                         false,
 		"replication with several shards requires 3 machines": false,
 	} {
-		var polls atomic.Int32
-		s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			switch {
-			case r.URL.Path == "/v1/bdbs":
-				fmt.Fprintf(w, `[{"uid":1,"name":"db","status_reason":%q}]`, reason)
-			case r.URL.Path == "/v1/shards" && polls.Add(1) < 3:
-				fmt.Fprint(w, `[{"bdb_uid":1,"node_uid":"3"}]`)
-			default:
-				fmt.Fprint(w, "null")
-			}
-		}))
-		t.Cleanup(s.Close)
-		c, err := Open(Access{Dir: t.TempDir(), Insecure: true, Server: s.URL, User: "a@x", Password: "secret"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if stays, err := c.Maintain(t.Context(), 3, true, true, func(int, string) {}); err != nil || (stays == "") != waits {
+		if stays, err := maintain(t, reason); err != nil || (stays == "") != waits {
 			t.Errorf("%s: got %q, %v", reason, stays, err)
 		}
 	}
+}
+
+// TestMaintainReportsFailedServer checks a sync that never ends because its target cannot start.
+func TestMaintainReportsFailedServer(t *testing.T) {
+	for problem, want := range map[string]string{
+		"database-1-5: disk full":  "db has not moved yet: syncing data to node 2 (node 2: database-1-5: disk full)",
+		"database-11-5: disk full": "",
+	} {
+		if stays, err := maintain(t, "syncing data to node 2", problem); err != nil || stays != want {
+			t.Errorf("%s: got %q, %v", problem, stays, err)
+		}
+	}
+}
+
+// maintain drains node 3, whose database moves after a few polls. Node 2 has at most one problem.
+func maintain(t *testing.T, reason string, problems ...string) (stays string, err error) {
+	var polls atomic.Int32
+	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/v1/bdbs":
+			fmt.Fprintf(w, `[{"uid":1,"name":"db","status_reason":%q}]`, reason)
+		case r.URL.Path == "/v1/shards" && polls.Add(1) < 3:
+			fmt.Fprint(w, `[{"bdb_uid":1,"node_uid":"3"}]`)
+		case r.URL.Path == "/v1/nodes/status":
+			fmt.Fprintf(w, `{"2":{"problems":%q}}`, problems)
+		default:
+			fmt.Fprint(w, "null")
+		}
+	}))
+	t.Cleanup(s.Close)
+	c, err := Open(Access{Dir: t.TempDir(), Insecure: true, Server: s.URL, User: "a@x", Password: "secret"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c.Maintain(t.Context(), 3, true, true, func(int, string) {})
 }
