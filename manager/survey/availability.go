@@ -74,7 +74,11 @@ func (o *Surveyor) Unserved(ctx context.Context, s *state.State, d *state.Databa
 		if !failing {
 			return ""
 		}
-		if now.began.Sub(since) >= confirmAfter || !retry.Sleep(ctx, cacheTTL) {
+		until := now.began
+		if len(d.Members) == 1 { // no election can have ended while the survey waited
+			until = now.ended
+		}
+		if until.Sub(since) >= confirmAfter || !retry.Sleep(ctx, cacheTTL) {
 			return "the database is unavailable: a shard has no primary that responds"
 		}
 	}

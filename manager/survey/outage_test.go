@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"context"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -101,6 +102,23 @@ func TestSlowServers(t *testing.T) {
 		}
 		if why := o.Unserved(t.Context(), o.Cluster.Load().State(), d); why != "" {
 			t.Error(why)
+		}
+	})
+}
+
+// TestFrozenOnlyServer checks that one slow survey is enough, because two would time out a scrape.
+func TestFrozenOnlyServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &state.Database{ID: 1, Status: state.Active}
+		o, _ := surveyed(t, d, 1)
+		const silence = time.Second + probeTimeout // the report, then the probe
+		o.Machines.(*controltest.Machines).Answer = func(*state.Database, *state.Member, []any) (string, error) {
+			<-time.After(silence)
+			return "", context.DeadlineExceeded
+		}
+		began := time.Now()
+		if why := o.Unserved(t.Context(), o.Cluster.Load().State(), d); why == "" || time.Since(began) > silence {
+			t.Errorf("got %q after %s", why, time.Since(began))
 		}
 	})
 }

@@ -30,6 +30,7 @@ type Survey struct {
 	Witnesses []Shard               // likewise; they vote, but do not count as shards
 
 	began   time.Time
+	ended   time.Time
 	failing map[int]time.Time // by database ID: since when surveys have found it unavailable
 }
 
@@ -127,6 +128,7 @@ func (o *Surveyor) collect(ctx context.Context) *Survey {
 		now.add(s, s.Databases[id])
 	}
 	o.noteFailing(ctx, s, now, o.cached)
+	now.ended = time.Now()
 	return now
 }
 
