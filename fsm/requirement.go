@@ -38,7 +38,7 @@ type requirements []Requirement
 
 func (rs requirements) has(r Requirement) bool {
 	return slices.ContainsFunc(rs, func(other Requirement) bool {
-		return other.FieldExpiry == r.FieldExpiry && other.Module == r.Module
+		return other.FieldExpiry == r.FieldExpiry && other.Module == r.Module && other.InFiles == r.InFiles
 	})
 }
 

@@ -83,3 +83,14 @@ func TestWholeValuesAreConverted(t *testing.T) {
 		t.Errorf("%q requires %+v", shown(e), e.Required)
 	}
 }
+
+// TestInFilesIsItsOwnKind checks that a requirement that a full synchronization meets and one that
+// only Quorate meets do not hide each other.
+func TestInFilesIsItsOwnKind(t *testing.T) {
+	for _, inFiles := range []bool{false, true} {
+		rs := requirements{{InFiles: inFiles, Key: "k"}}
+		if !rs.has(Requirement{InFiles: inFiles}) || rs.has(Requirement{InFiles: !inFiles}) {
+			t.Errorf("%+v must match only its own kind", rs)
+		}
+	}
+}
