@@ -6,10 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/slots"
 )
 
 // This file keeps writes from exceeding the memory limit of the process. A replica cannot refuse a
@@ -89,10 +88,10 @@ func (g *Group) awaitNeighbors() {
 
 // primaryNodes counts the nodes that are the primary of some shard of this process.
 func primaryNodes() int64 {
-	nodes := map[raft.ServerID]bool{}
+	nodes := map[string]bool{}
 	for r := range neighbors.Range {
 		if _, id := r.(*Replica).raft.LeaderWithID(); id != "" {
-			nodes[id] = true
+			nodes[slots.NodeOf(string(id))] = true
 		}
 	}
 	return int64(max(len(nodes), 1))
