@@ -44,10 +44,15 @@ func (w MapWriter) ProposeUntil(ctx context.Context, ch slots.Change, made func(
 		case err == nil:
 			return nil
 		case MatchesAny(err, NoLeaderErrors...):
+			if unclear {
+				err = store.ErrUncertain // An earlier attempt may have committed.
+			}
 		case MatchesAny(err, UncertainErrors...):
 			unclear = true
 		case unclear && made != nil && w.NewestHas(ctx, made):
 			return nil
+		case unclear && made != nil && (ctx.Err() != nil || w.Stopping()):
+			return store.ErrUncertain // NewestHas may not have seen the newest map.
 		case unclear && slots.StaleTerm(err) != nil:
 			// An earlier attempt may have committed while the term was valid.
 			return store.ErrUncertain
