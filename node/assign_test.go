@@ -25,3 +25,26 @@ func TestAwaitSlotAfterDelSlots(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// TestSetSlotBackToOwner assigns a slot to its owner while its move to another node is queued.
+func TestSetSlotBackToOwner(t *testing.T) {
+	t.Parallel()
+	c := startClusterWith(t, 3, stays)
+	c.wait("all slots served", c.serves)
+	n := c.nodes[0]
+	a, b, home := n.ID(), c.nodes[1].ID(), n.Map().HomeOf(n.ID()).ID
+	first := slotOf(n, home)
+	set := func(slot int, id string) {
+		t.Helper()
+		if err := n.Slots.SetSlot(t.Context(), slot, id); err != nil {
+			t.Fatal(err)
+		}
+	}
+	set(first, b)
+	set(first+1, b)
+	set(first+1, a)
+	c.wait("no pending assignment", func() bool { return !n.Slots.Assigning(first + 1) })
+	if got := n.Map().Slots[first+1]; got != home {
+		t.Errorf("shard %d owns the slot, want %d", got, home)
+	}
+}

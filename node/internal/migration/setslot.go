@@ -66,11 +66,13 @@ func (s *Slots) SetSlot(ctx context.Context, slot int, id string) error {
 	if err := s.n.ConfirmMaster(election, id); err != nil {
 		return err
 	}
+	// Read the queue before the map, so that a batch that ends in between appears in one of them.
+	next := s.assigning.nextOf(slot)
 	m := s.n.Map()
 	if err := takesSlots(m, id); err != nil {
 		return err
 	}
-	if home := m.HomeOf(id); home != nil && m.Slots[slot] == home.ID {
+	if home := m.HomeOf(id); home != nil && m.Slots[slot] == home.ID && (next == "" || next == id) {
 		return nil
 	}
 	// The worker exits when the queue is empty or the node stops.
@@ -85,6 +87,7 @@ func (a *assigning) want(ctx context.Context, slot int, id string, start func() 
 	if a.wanted == nil {
 		a.wanted = map[int]string{}
 	}
+	delete(a.wanted, slot) // The latest command wins.
 	if a.now[slot] != id {
 		a.wanted[slot], a.asked = id, time.Now()
 	}

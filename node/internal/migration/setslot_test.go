@@ -19,3 +19,18 @@ func TestSetSlotEndsWithContext(t *testing.T) {
 		t.Fatalf("got %v, want %v", err, context.Canceled)
 	}
 }
+
+// TestLastAssignmentWins assigns a slot to the target of the running batch, while an assignment to
+// another node is queued.
+func TestLastAssignmentWins(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	a := assigning{now: map[int]string{2: "b"}, wanted: map[int]string{2: "a"}}
+	if err := a.want(ctx, 2, "b", func() bool { return true }); !errors.Is(err, context.Canceled) {
+		t.Fatalf("got %v, want %v", err, context.Canceled)
+	}
+	if got := a.nextOf(2); got != "b" {
+		t.Errorf("the slot moves to %q, want b", got)
+	}
+}
