@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/archive"
@@ -197,7 +198,18 @@ func (h *history) checkExpired() {
 	h.expect(open(h.t, files), Wish{}, last.lists)
 }
 
-// checkMissing deletes the first of a leader's log files. A restore must fail or be correct.
+// doubts notes whether a restore has warned of lost writes.
+type doubts struct {
+	Progress
+	warned bool
+}
+
+func (d *doubts) Say(format string, _ ...any) {
+	d.warned = d.warned || strings.Contains(format, "cannot confirm")
+}
+
+// checkMissing deletes the first of a leader's log files. A restore must fail or be correct. If
+// the label is gone too, a warning is enough.
 func (h *history) checkMissing() {
 	whole := open(h.t, h.files)
 	want, err := h.restore(whole, Wish{})
@@ -208,6 +220,12 @@ func (h *history) checkMissing() {
 		if f := g.writers[0][0]; f.next != nil {
 			files := maps.Clone(h.files)
 			delete(files, f.name)
+			a := open(h.t, files)
+			progress := &doubts{Progress: a.o.Progress}
+			a.o.Progress = progress
+			if got, err := h.restore(a, Wish{}); err == nil && !progress.warned && !slices.EqualFunc(got, want, slices.Equal) {
+				h.t.Fatalf("without %s and its label: got %v, want %v", f.name, got, want)
+			}
 			files[archive.LabelPrefix+f.name] = nil
 			if got, err := h.restore(open(h.t, files), Wish{}); err == nil && !slices.EqualFunc(got, want, slices.Equal) {
 				h.t.Fatalf("without %s: got %v, want %v", f.name, got, want)

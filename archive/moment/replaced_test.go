@@ -263,3 +263,14 @@ func TestOnlyBaseOverlapsNextTerm(t *testing.T) {
 		}
 	}
 }
+
+func TestLostEntriesDoNotFillUnlabelledGap(t *testing.T) {
+	old, _ := logUpTo(t, 100, 100)
+	now, _ := logUpTo(t, 80, 95)
+	files := memory{}
+	putLog(t, files, 1, 1, old)
+	putLog(t, files, 1, 2, now[180:])
+	if got, err := restoredList(t, files, Wish{}); !errors.As(err, new(*Gap)) {
+		t.Errorf("got %v, %v, want a gap", got, err)
+	}
+}

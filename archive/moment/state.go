@@ -2,6 +2,7 @@ package moment
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,7 +78,7 @@ type replay struct {
 	to           uint64
 	term         uint64 // see walk
 	baseVerified bool   // there is no base, or a later entry's hash chain has matched it
-	source       uint64 // the term of the file that supplied the last applied entry; 0: none
+	seam         *seam  // the change of term that awaits confirmation, or nil
 	machine      *fsm.Machine
 	skip         []fsm.Poison
 	doubtful     bool // the base may contain lost entries: see base
@@ -96,7 +97,7 @@ func (r *replay) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.from, r.baseVerified, r.source = from, from == nil, 0
+	r.from, r.baseVerified, r.seam = from, from == nil, nil
 	index, size := uint64(0), int64(0)
 	if from != nil {
 		index, size = from.Index, from.size
@@ -126,11 +127,8 @@ func (r *replay) run(ctx context.Context) error {
 		if rec.At != 0 {
 			return nil
 		}
-		// Each term begins with a no-op. If that is missing, a lost entry has taken its place.
-		if rec.Term > lastTerm && len(rec.Data) > 0 {
-			if f, found := r.bypassed(rec.Index, lastTerm); found {
-				return r.a.gap(r.g, f.Index, rec.Index-1, 0)
-			}
+		if err := r.checkHistory(rec, lastTerm); err != nil {
+			return err
 		}
 		if last, lastTerm = rec.Index, rec.Term; len(rec.Data) > 0 {
 			if err := r.apply(rec); err != nil {
@@ -147,6 +145,10 @@ func (r *replay) run(ctx context.Context) error {
 	}
 	if err == nil && r.doubtful && !r.baseVerified {
 		return r.a.gap(r.g, 1, r.g.logs[0].Index-1, 0)
+	}
+	if err == nil && r.seam != nil {
+		r.a.o.Progress.Say("shard %d: cannot confirm that the next primary kept the entries up to %d: "+
+			"the restored data may include writes that the server lost in a crash", r.g.id, r.seam.gap.To)
 	}
 	return err
 }
@@ -208,12 +210,6 @@ func (r *replay) apply(rec archive.Record) error {
 	err := r.machine.Apply(rec.Index, rec.Data, nil)
 	var panicked *fsm.PanicError
 	var diverged *fsm.DivergedError
-	if errors.As(err, &diverged) && r.baseVerified {
-		if f, found := r.bypassed(rec.Index, r.source); found {
-			return r.a.gap(r.g, f.Index, rec.Index-1, 0)
-		}
-	}
-	r.source = r.a.reading.Term
 	switch {
 	case errors.As(err, &panicked) && !slices.Contains(r.skip, panicked.Poison):
 		r.skip = append(r.skip, panicked.Poison)
@@ -228,6 +224,41 @@ func (r *replay) apply(rec archive.Record) error {
 	}
 	r.a.o.Progress.Say("shard %d: %v: replaying without it, as its replicas did", r.g.id, err)
 	return errAgain
+}
+
+// seam is a change of term before which lost entries may have taken the place of a missing file.
+type seam struct {
+	applied uint64 // the last write before it
+	gap     *Gap   // the error if the entries were lost
+}
+
+// checkHistory checks that rec continues the replayed entries, the last of which has lastTerm.
+// Within a term, Raft guarantees that. A new term is in doubt if a file was bypassed, or if it does
+// not begin with a no-op. A hash chain must then confirm all writes before it.
+func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
+	lacksNoOp := false
+	if rec.Term > lastTerm {
+		f, bypassed := r.bypassed(rec.Index, lastTerm)
+		afterBase := r.from != nil && rec.Index == r.from.Index+1 // The base may contain the no-op.
+		lacksNoOp = len(rec.Data) > 0 && (bypassed || !afterBase)
+		if bypassed || len(rec.Data) > 0 {
+			r.seam = &seam{r.machine.Index(), r.a.gap(r.g, cmp.Or(f.Index, rec.Index-1), rec.Index-1, 0)}
+		}
+	}
+	if r.seam == nil || len(rec.Data) == 0 {
+		return nil
+	}
+	h, _, err := fsm.ParseHeader(rec.Data)
+	if err != nil {
+		return fmt.Errorf("shard %d: entry %d: %w", r.g.id, rec.Index, err)
+	}
+	switch chain, known := r.machine.ChainAfter(h.Applied); {
+	case known && chain == h.Chain && h.Applied >= r.seam.applied:
+		r.seam = nil
+	case lacksNoOp, known && chain != h.Chain && r.baseVerified:
+		return r.seam.gap
+	}
+	return nil
 }
 
 // bypassed returns an unusable or missing log file for which a file of the term older has supplied
