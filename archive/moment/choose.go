@@ -76,6 +76,11 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 	if err := a.resolveTime(ctx, m, w.Before != 0); err != nil {
 		return nil, err
 	}
+	for _, g := range a.groups {
+		if err := a.warnOfUnknownStart(ctx, g, m.At); err != nil {
+			return nil, err
+		}
+	}
 	var seen map[uint32]uint64
 	for around := minScanWindow.Milliseconds() + max(0, w.At-m.At); ; around *= 8 {
 		steps, from, err := a.scanAround(ctx, m, around)

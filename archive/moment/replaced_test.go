@@ -274,3 +274,18 @@ func TestLostEntriesDoNotFillUnlabelledGap(t *testing.T) {
 		t.Errorf("got %v, %v, want a gap", got, err)
 	}
 }
+
+func TestTargetInMissingFirstFile(t *testing.T) {
+	old, _ := logUpTo(t, 100, 100)
+	now, _ := logUpTo(t, 80, 95)
+	files := memory{}
+	putLog(t, files, 1, 1, old)
+	putLog(t, files, 1, 2, now[180:])
+	for at, want := range map[int64]bool{crashed: false, crashed + 1005: true} {
+		a, progress := open(t, files), &doubts{Progress: quiet{t}}
+		a.o.Progress = progress
+		if _, err := a.Find(t.Context(), Wish{At: at}); err != nil || progress.warned != want {
+			t.Errorf("at %d: warned %v, %v, want %v", at, progress.warned, err, want)
+		}
+	}
+}

@@ -144,6 +144,44 @@ func (a *Archive) firstWriteOfSuccessor(ctx context.Context, g *group, term uint
 	return a.firstWrite(ctx, g, next.Index, next.Term, term)
 }
 
+// warnOfUnknownStart warns if the time when is between the restore points of two leaders, and the
+// archive lacks the no-op with which the second began. It may already have replaced entries.
+func (a *Archive) warnOfUnknownStart(ctx context.Context, g *group, when int64) error {
+	s, _, err := a.at(ctx, g, when)
+	i := g.writerOf(s.term)
+	if err != nil || i <= 0 {
+		return err
+	}
+	last, found, err := a.atWriter(ctx, g.writers[i], endless)
+	if err != nil || !found || last.at >= when {
+		return err
+	}
+	term, next := s.term, g.writers[i-1]
+	for _, run := range g.fileOf(last).terms { // A deposed leader may have archived the no-op.
+		term = max(term, run.term)
+	}
+	usable := slices.IndexFunc(next, func(f *file) bool { return a.excluded[f.name] == nil })
+	if usable < 0 {
+		return nil
+	}
+	_, err = a.records(ctx, next[usable], func(r archive.Record) error {
+		if r.At != 0 {
+			return nil
+		}
+		if r.Term > term && len(r.Data) > 0 {
+			a.warnUnconfirmed(g, last.index)
+		}
+		return errStopWalk
+	})
+	return err
+}
+
+// warnUnconfirmed warns that a shard may have lost some of its entries up to index.
+func (a *Archive) warnUnconfirmed(g *group, index uint64) {
+	a.o.Progress.Say("shard %d: cannot confirm that the next primary kept the entries up to %d: "+
+		"the restored data may include writes that the server lost in a crash", g.id, index)
+}
+
 // writerOf returns the position of a term's leader in g.writers, or -1.
 func (g *group) writerOf(term uint64) int {
 	return slices.IndexFunc(g.writers, func(files []*file) bool { return files[0].Term == term })

@@ -147,8 +147,7 @@ func (r *replay) run(ctx context.Context) error {
 		return r.a.gap(r.g, 1, r.g.logs[0].Index-1, 0)
 	}
 	if err == nil && r.seam != nil {
-		r.a.o.Progress.Say("shard %d: cannot confirm that the next primary kept the entries up to %d: "+
-			"the restored data may include writes that the server lost in a crash", r.g.id, r.seam.gap.To)
+		r.a.warnUnconfirmed(r.g, r.seam.gap.To)
 	}
 	return err
 }
