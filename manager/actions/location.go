@@ -13,9 +13,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// An import can select a backup or a log archive in a location that belongs to no database. The
-// location has a setting of its own instead of "from": a manager of an earlier release then fails
-// the job, instead of ignoring the selection and restoring other data.
+// An import is a job that replaces a database's data, by running "quorate restore". It can select a
+// backup or a log archive in a location that belongs to no database, for example after the original
+// database was lost. The location has a setting of its own instead of "from": a manager of an
+// earlier release then fails the job, instead of ignoring the selection and restoring other data.
 
 // checkSelection validates an import with the setting "location".
 func checkSelection(r *Request, a *state.Action) error {

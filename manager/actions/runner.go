@@ -21,8 +21,10 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Each manager runs the jobs that the state assigns to its machine. Jobs never move between
-// machines; the package comment explains why.
+// A job is a one-off process, such as a backup or an import, which the cluster's state records as
+// an action. Each manager runs the jobs that the state assigns to its machine, and stores their
+// outcomes there. Jobs never move between machines, because an unreachable machine may still be
+// running them.
 
 // Host describes the local machine, for building the command lines of jobs.
 type Host struct {

@@ -14,6 +14,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// Adoption turns a manually started server into a managed database: new nodes that the manager runs
+// (members) join the server, and then its original nodes leave.
+//
 // This file handles the adoption of servers that use TLS. A server never reveals its private key,
 // so the user must supply it. Otherwise clients would see a different certificate after the
 // adoption and reject it. The managed members also present that certificate to the original nodes

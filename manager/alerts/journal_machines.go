@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// While a manager cannot reach a majority, it cannot write the cluster's event log. It records
+// events in a local journal instead, and merges that into the log when the majority is back.
+//
 // The leading manager logs failed machines, but it never sees one that fails and returns while
 // there is no majority. The journal logs those. Its events name the observer, because that may be
 // the machine that was cut off.

@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file keeps alerts working when the cluster loses its majority. Normally, the leading manager
+// raises them (Watcher), sends them by email and webhook (one Teller each), and records both in the
+// cluster's replicated state.
+//
 // Without a majority there is no leading manager, and the state cannot be changed. Each manager
 // that cannot reach the system database therefore runs its own Watcher and Tellers on a local
 // journal (journal.go), and merges the journal into the state when the database is back.

@@ -14,8 +14,10 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// This package stores its data in separate fields of the system database (State.Others), which
-// managers of earlier releases preserve.
+// Alerts, such as that of a failed machine, are kept in the cluster's replicated state, so that a
+// new leading manager knows which are active and which have been sent. This package stores its data
+// in separate fields of the system database (State.Others), which managers of earlier releases
+// preserve.
 
 // Cluster is where alerts are kept.
 type Cluster interface {
@@ -34,9 +36,9 @@ type Alert struct {
 	Level    health.Level `json:"level"`
 	Text     string       `json:"text"` // the description when the alert was raised
 	Action   string       `json:"action,omitempty"`
-	Value    float64      `json:"value,omitempty"` // the measurement at that time
-	Limit    float64      `json:"limit,omitempty"` // the threshold at that time
-	Returned int          `json:"returned,omitempty"`
+	Value    float64      `json:"value,omitempty"`    // the measurement at that time
+	Limit    float64      `json:"limit,omitempty"`    // the threshold at that time
+	Returned int          `json:"returned,omitempty"` // recent recurrences; they delay resolution
 	// Told maps each channel to the value of On that it last announced. See deliver.go.
 	Told map[string]bool `json:"told,omitempty"`
 }

@@ -18,6 +18,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// A log archive is a continuous copy of a database's Raft logs in its backup location, for
+// point-in-time restores. This file configures it, and reports which times it can restore.
+//
 // A database's servers write its log archive themselves, so archiving continues while no manager
 // runs. They are configured by directives that all members share. The leading manager sends the
 // directives when they change, and once in each term.

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// Preconditions implement the REST API's If-Match header, which keeps a client from overwriting a
+// change that was made after it read a resource.
+//
 // A precondition travels in the request's context and is checked by Change, on the very state that
 // the commit replaces. The alternative, a parameter of every function that edits the state, would
 // leave each new feature unprotected until its author remembered it.

@@ -16,6 +16,12 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// Adoption turns a manually started server into a managed database: new nodes that the manager runs
+// (members) join the server, and then its original nodes leave. This file has the leading manager's
+// steps. If an original node occupies the server's port on a machine, the member there starts on a
+// temporary port (Member.Port). It later restarts on the server's port, so that clients keep their
+// addresses.
+
 // discoveryDelay is how long a member in cluster mode must run on its new port before the next
 // member changes ports. Some client libraries refresh the topology only every ten seconds, and
 // cannot recover if all addresses that they know are gone.

@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// Adoption turns a manually started server into a managed database: new nodes that the manager runs
+// (members) join the server, and then its original nodes leave.
+//
 // This file cancels adoptions. Deleting a database during its adoption returns the server to
 // unmanaged operation with its data. The managed members vote in that server, so deleting them
 // immediately could lose data. The original nodes remove them first instead.

@@ -14,9 +14,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// One of a database's three members may be a witness. When a full replica is lost, the witness is
-// promoted and loads the data from its own files. When there are three full replicas again, one is
-// demoted.
+// One of a database's three members (server processes) may be a witness, which saves memory: it
+// votes and stores the Raft log and snapshots, but does not load the data. When a full replica is
+// lost, the witness is promoted and loads the data from its own files. When there are three full
+// replicas again, one is demoted.
 //
 // A role changes first in the state, then in the member's configuration file and its running
 // server. Reconciliation promotes before its other changes and demotes after them.

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file keeps a removed cluster from rejoining an Active-Active database. Such a database has
+// an instance in each of several clusters, and the instances replicate as regions that authenticate
+// with a shared secret. An order is a manager's request to run one operation on an instance.
+//
 // A removed cluster still knows the secret of the regions. So from the first removal on, the servers
 // admit only the database's instances (REGIONS ADMIT). The list is set before an instance is removed,
 // and extended before a new one is created. The servers pass it on to each other.

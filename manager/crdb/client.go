@@ -20,6 +20,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// An Active-Active database accepts writes in several clusters, each of which has one instance of
+// it. To create, change or delete the instances together, one cluster's manager sends the others
+// HTTPS requests, called orders.
+//
 // This file sends orders to other clusters. An order carries a password or the database's key, so
 // the receiver must be authenticated, but each cluster has its own CA and API requests do not name
 // it.

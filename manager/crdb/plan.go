@@ -7,8 +7,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// This file turns requests into lists of steps. Plans first check with the clusters, so that most
-// errors are found before anything changes.
+// An Active-Active database accepts writes in several clusters, each of which has one instance of
+// it. A request to create, change or delete the database therefore becomes a task: a stored list of
+// steps across the clusters, which another manager can resume. This file plans those steps. Plans
+// first check with the clusters, so that most errors are found before anything changes.
 
 // step is an instruction to one instance, which is repeated until that reaches the requested state.
 // instance.go describes the verbs.

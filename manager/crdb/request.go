@@ -16,8 +16,12 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// This file parses and validates requests, which use the objects of Redis Enterprise. Read-only
-// fields are ignored, because clients send back what they have read.
+// An Active-Active database accepts writes in several clusters, each of which has one instance of
+// it. Every cluster stores its description: the shared settings and the list of instances.
+//
+// This file parses and validates requests to /v1/crdbs, and applies them to a description. They use
+// the objects of Redis Enterprise. Read-only fields are ignored, because clients send back what
+// they have read.
 
 // crdbObject is an Active-Active database in a request.
 type crdbObject struct {

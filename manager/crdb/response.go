@@ -6,7 +6,10 @@ import (
 	"time"
 )
 
-// This file formats API responses. They never contain a password, the key or the regions' secret.
+// This file formats the API responses for Active-Active databases, which accept writes in several
+// clusters: a database (record), its instance in each cluster, and the tasks that change them.
+// Responses never contain a password, the key that authenticates the managers to each other, or the
+// secret with which the instances replicate.
 
 // protocolVersion is a placeholder for Redis Enterprise's protocol and feature set versions.
 // Servers negotiate their real versions themselves.

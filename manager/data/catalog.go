@@ -9,6 +9,9 @@ import (
 	"sync"
 )
 
+// The web console lets users run commands on a database. For that, the manager needs each command's
+// syntax for help, and its flags and keys for the audit log.
+//
 // Descriptions of commands come from the system database's server on this machine, which holds no
 // user data. The caller's ACL may forbid COMMAND, and the audit log must not depend on it.
 

@@ -16,6 +16,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file runs the commands that a user sends to a database from the web console. They run on a
+// client connection with that user's ACL, and those that may change something are audited.
+//
 // The errors of a request are written to the audit log, so none of them may quote an argument.
 
 const maxCommands = 100

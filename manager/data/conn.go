@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/internal/respclient"
 )
 
+// This file is the Redis client through which the web console browses a database's keys and runs a
+// user's commands.
+//
 // go-redis, which the manager uses elsewhere, reads every reply whole. Here, a user can ask for
 // gigabytes, so a connection keeps only what fits into the budget of the request.
 

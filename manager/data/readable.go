@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
+// The web console's key browser lists keys with SCAN, and then asks the database for details of
+// each, as the logged-in user.
+//
 // SCAN returns keys regardless of the caller's ACL. Asking about each would record a denial per key,
 // and push real failed logins out of ACL LOG. So keys that the ACL cannot allow are skipped. This is
 // not access control: the database still checks every command.

@@ -16,6 +16,10 @@ import (
 	"github.com/quorate/quorate/internal/fsutil"
 )
 
+// This file keeps the history of metrics on disk. A series is the history of one object, such as a
+// machine or a database. It has a ring buffer (Ring) for each resolution, in which a row holds the
+// values of one interval.
+//
 // A metrics file stores one series. It has a header, and a fixed slot for each row of every ring
 // except the first, which is kept in memory. The file is created at its full size, so recording
 // continues if the disk fills up later. A row's slot follows from its start time, so no write

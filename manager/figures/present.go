@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// This file supplies current metrics to the Prometheus exporter. It summarizes the one-second ring
+// of each object: the ring buffer with its samples (rows) of the last ten seconds.
+
 // Numbers holds the metrics of one object, with the names and units of the REST API. Now has the
 // current value of each gauge, and the mean of each rate over the one-second ring. Most, Least and
 // Median are the maximum, minimum and median of the samples in that ring.

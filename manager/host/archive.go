@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// A log archive is a continuous copy of a database's Raft logs in its backup location, for
+// point-in-time restores. The servers write it themselves, and this file gives the local ones the
+// settings and credentials for that.
+
 // writeArchive writes the location and credentials of the log archive to files in a server's
 // directory, and removes outdated ones. The server's directives refer to a file by its relative
 // name, so they are the same on all members and contain no password.

@@ -16,6 +16,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// A job is a one-off task, such as a backup or a recovery. It runs as a separate process, so that
+// it can hang or crash without affecting the manager.
+//
 // This file is the manager's side of a job. The manager starts its own executable as a supervisor,
 // which runs the job's program. The supervisor outlives the manager, so a restarted manager can
 // still read the outcome.

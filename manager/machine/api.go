@@ -10,8 +10,10 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// This file exports the operations of the parts. Users, Accounts, Jobs and Recoverer only group
-// them for importers. They hold no logic, and this package does not use them.
+// A Manager runs one machine of a cluster, and consists of unexported parts for membership, logins,
+// recovery and more. This file exports their operations, mainly for the REST API. Users, Accounts,
+// Jobs and Recoverer only group them for importers. They hold no logic, and this package does not
+// use them.
 
 // Operator returns the access that feature packages have to the cluster. A nil Manager returns an
 // unusable Operator, which is enough to list the routes of the REST API.

@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// After a cluster has lost most of its machines, an operator can recover it from the survivors.
+// This file makes the other machines follow that recovery.
+//
 // Machines that were considered lost may return, possibly a majority at once. With their old state,
 // they would form a second cluster beside the recovered one. Each recovery therefore starts a new
 // generation. A starting manager asks the others for a newer state before it starts its servers. A

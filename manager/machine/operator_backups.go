@@ -14,7 +14,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// This file has the methods of Operator through which package backups reaches the machines.
+// Package backups schedules the backups of databases and reports their status, but has no
+// connections to other machines. These methods of Operator, the manager's interface for feature
+// packages, tell it what the machines report and inspect backup locations for it.
 
 // Runs reports whether a machine's manager supports a kind of job.
 func (o Operator) Runs(machine int, kind state.ActionKind) bool {

@@ -12,7 +12,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// This file checks that the cluster's machines can connect to a server that is to be adopted.
+// Adoption turns a manually started server into a managed database: new nodes that the manager runs
+// (members) join the server, and then its original nodes leave. This file checks beforehand that
+// the members' machines can connect to that server.
 
 // locate resolves a server's address to an IP address that all machines can use throughout the
 // adoption, replacing a loopback address with this machine's. It rejects a server that already

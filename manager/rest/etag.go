@@ -24,6 +24,9 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
+// This file keeps API clients from overwriting each other's changes. GET returns an ETag, and a
+// change that sends it in If-Match fails if the resource has changed since.
+//
 // An ETag is a keyed hash of a resource's configuration. It ignores status and metrics, which change
 // without any user's request. The key keeps a reader from testing password guesses against it.
 //

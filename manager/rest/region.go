@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// A database can be replicated between clusters, and its copy in each is a region. A secondary
+// region names an existing one as its source.
+//
 // This file handles the fields that make a database a region. In Redis Enterprise, replica_sources
 // holds the source's URI with its administrator's password. Here that password is the regions'
 // shared secret. The URI in a response omits it, and a request without it keeps the stored secret.

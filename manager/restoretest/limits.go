@@ -14,6 +14,9 @@ import (
 	"github.com/quorate/quorate/manager/host"
 )
 
+// A restore test proves that a database's backups work, by restoring them into a temporary server.
+// It shares its machine with live databases, so this file limits its memory and disk space.
+//
 // A restore test may use only memory that is promised to no database. The manager keeps writing
 // that amount to a file, and the test measures its processes against it and kills them before they
 // exceed it. So a database that is created or enlarged meanwhile gets its memory. A cgroup or an

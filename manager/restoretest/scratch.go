@@ -16,6 +16,9 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// A restore test proves that a database's backups work. It restores them into a scratch server,
+// which is a temporary, empty Quorate process, so that the live database is not touched.
+//
 // The scratch server has no TCP port. It listens on a Unix socket in a directory that only the
 // manager's user can enter. It is in the job's process group and is killed when its parent dies.
 

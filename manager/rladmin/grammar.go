@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file parses the command lines of rladmin, the administration shell that follows the syntax
+// of Redis Enterprise's tool. One grammar drives execution, completion and help.
+
 // command defines the syntax and handler of an rladmin command. A command line starts with the
 // words of form, in which <id> matches any word and on|off matches either alternative. Keywords
 // follow in any order.

@@ -6,6 +6,9 @@ import (
 	"net/http"
 )
 
+// With single sign-on, the identity provider sends the user's browser back to the manager after a
+// login. This file renders the page that the browser then gets.
+
 // Templates of the page that follows a login. After a successful login, the page continues with a
 // meta refresh. An HTTP redirect would still belong to the cross-site navigation from the provider,
 // so the browser would not send the session cookie.

@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// The machines of a cluster authenticate each other with certificates from its own certificate
+// authority (CA), which is normally rotated before it expires (replace.go).
+//
 // The CA can expire while a cluster is switched off. The steps of replace.go cannot help then: they
 // are changes of the state, which need links between machines, which need a valid CA. So every
 // machine derives a valid CA from its own copy of the state. Only keys that the state already

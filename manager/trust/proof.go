@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// A joining machine or another cluster has a user's password, but cannot verify this cluster's
+// certificate yet. It must therefore authenticate the manager, and itself, without sending that
+// password.
+//
 // This file implements mutual password authentication with SCRAM-SHA-256-PLUS. A user can have
 // several passwords, and the client does not know which verifier matches the one it has. Trying
 // them in turn would count as failed logins and cause a lockout. So both sides run one conversation

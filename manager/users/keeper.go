@@ -14,6 +14,9 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// Users, roles and ACLs are edited in the cluster's state, but each database authenticates its own
+// clients. This file sends the databases the ACL commands that keep their users up to date.
+//
 // Only the leading manager updates a database's users, one change at a time, because a delayed
 // command from another manager could restore a revoked permission. The manager that edited the
 // state polls the leading manager for progress (Editor.await).

@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// The leading manager's Keeper copies users from the cluster's state to each database with ACL
+// SETUSER. This file tracks and reports the users that a database refuses.
+//
 // A database rejects an ACL rule that is newer than its release or feature level. The Keeper then
 // deletes the user there, because the previous rules may allow what the edit was meant to revoke.
 //

@@ -18,6 +18,10 @@ import (
 	"github.com/quorate/quorate/store/checksum"
 )
 
+// Nodes can restart with new IP addresses, and must find each other again before they can elect a
+// leader. This file is a node's address book. It is filled by hellos: requests on the peer port
+// that a node answers with its identity.
+//
 // The slot map has the address of every node, but changing the map requires a leader, and the Raft
 // configurations change even later. Each node therefore discovers its peers itself: it sends a
 // hello to every candidate address and stores who responds. Connections to a node always use the

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
+// Nodes can restart with new IP addresses, and must find each other again without a Raft leader.
+// Each node therefore runs discovery rounds: it asks candidate addresses which node is there (a
+// hello), and stores the answers in its address book, which connections to peers use.
+//
 // A discovery round sends a bounded number of requests, whatever the cluster's size. It contacts
 // members that are missing or advertise a new address, and a few others in rotation. A member that
 // has been missing for long is tried less often, because it contacts the others when it returns.

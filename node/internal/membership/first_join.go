@@ -10,7 +10,10 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// This file handles a node that does not belong to any cluster yet.
+// This file makes a node that belongs to no cluster a member of one. The node is either a founder,
+// which has the initial slot map (founding), or asks an existing member to add it. It then records
+// the cluster in its identity file, and starts its replica of the control group, the Raft group
+// that stores the slot map.
 
 // enter makes this node a member of a cluster, and persists that first.
 func (j *Join) enter(cluster string, founding *slots.Image) error {

@@ -18,6 +18,10 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file is the joining node's side of CLUSTER MEET. A node that was started alone is a cluster
+// with Raft groups of its own. To join another cluster, it must discard them, so it must have no
+// keys.
+//
 // An empty node joins in two steps. The cluster adds it to the slot map together with its assigned
 // slots, and only then does the node abandon its single-node cluster. Once the request is sent, the
 // cluster may depend on the node even if the response is lost. The node therefore retries until the

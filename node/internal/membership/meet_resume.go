@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
+// After CLUSTER MEET, an empty single node joins another cluster: that cluster first adds it to the
+// slot map, and the node then discards its own state.
+//
 // If a node crashes while joining, the cluster may already list it with its slots, although it
 // restarts as a single node. It therefore records the join on disk first and resumes it at the next
 // start.

@@ -12,6 +12,9 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
+// A meeting is the work that CLUSTER MEET starts: bringing this node and a target node into one
+// cluster.
+//
 // Meetings are retried in the background. If CLUSTER MEET fails, redis-cli aborts "create" halfway
 // and leaves slots unserved, and on a busy machine a meeting can take a minute. The command
 // therefore replies with the outcome if that is known quickly. Otherwise it replies OK, as Redis

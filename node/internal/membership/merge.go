@@ -18,6 +18,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file merges two clusters after CLUSTER MEET. A meeting is the background work for one such
+// command, which is retried until both nodes are in the same cluster.
+//
 // Scripts for Redis often pair each primary with its replica first and join the pairs afterwards,
 // so two multi-node clusters can meet. If one has no keys, it is dissolved. Its nodes leave one at
 // a time, as with CLUSTER RESET but keeping their IDs and slots, and meet the other cluster as

@@ -16,7 +16,10 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// This file is the part of a cluster merge that runs on each departing node: see merge.go.
+// If CLUSTER MEET connects two multi-node clusters, one that has no keys is dissolved: one of its
+// nodes tells the others in turn to move (merge.go). This file runs on a node that gets that
+// request. The node leaves its cluster, meets the other one with its ID and slots, and restores its
+// role as a replica. It records the departure on disk first, so that it can resume after a crash.
 
 // departureFile stores a pending departure.
 const departureFile = "departure.json"

@@ -13,7 +13,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// A node contacts other clusters through temporary links that accept no incoming connections.
+// A node's regular peer connections are limited to its own cluster. To join or merge with another
+// cluster, or to reach a former replica that has been promoted, it uses temporary links that accept
+// no incoming connections.
 
 // visitor returns an outbound link to a cluster that this node does not belong to.
 func (sec *LinkSecurity) visitor(self slots.Node, addr string) (*peer.Mux, error) {

@@ -18,6 +18,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file lets an operator promote a replica without data loss while its primary is shut down. It
+// applies to a pair: a plain-mode server with one primary and one replica.
+//
 // The replica of a pair has no vote, so it cannot take over when its primary fails. In a graceful
 // shutdown, however, the primary stops accepting writes, waits until the replica has them all, and
 // permits it to take over on REPLICAOF NO ONE. After a restart, the primary must revoke that

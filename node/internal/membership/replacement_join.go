@@ -14,7 +14,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// This file is the new node's side of a replacement: see replacement.go.
+// A node that has lost its disk restarts as a new node. Without configured peers, it would create
+// its own cluster, and clients that know its address would write there. The members of its former
+// cluster therefore send probes (also called calls) to the address of each missing member (its
+// place); see replacement.go. This file is the new node's side: it waits briefly for a probe, and
+// then joins that cluster to replace the missing member.
 
 const (
 	// callsCome is how long a new node waits for probes before it creates a cluster. It covers

@@ -15,11 +15,15 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// A node is superseded if another cluster serves in its place (see replacement.go). It closes its
-// replicas, keeps their files, and returns an explanatory error to clients. A marker file preserves
-// this state across restarts, because the other cluster may not be reachable at once. Only an
-// operator can clear it, by deleting the file. If the node cleared it when the probes stop, both
-// sides would serve during a partition.
+// A node is superseded if another cluster serves in its place: its cluster was recovered from a
+// survivor while it was down, or it holds keys of its own at the address of another cluster's
+// missing member. It learns that from the probes that nodes send to their members' addresses
+// (replacement.go), and must stop serving, or clients would write to two diverging data sets.
+//
+// The node closes its replicas, keeps their files, and returns an explanatory error to clients. A
+// marker file preserves this state across restarts, because the other cluster may not be reachable
+// at once. Only an operator can clear it, by deleting the file. If the node cleared it when the
+// probes stop, both sides would serve during a partition.
 
 // Displaced reports whether another cluster serves in this node's place.
 func (r *Replacement) Displaced() bool { return r.n.SupersededBy() != nil }
