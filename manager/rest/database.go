@@ -329,8 +329,12 @@ func durability(s *state.State, d *state.Database) string {
 	default:
 		where = "on the disks of at least two machines"
 	}
+	when := "within a second"
+	if d.Wanted.Sync == "no" {
+		when = "when the operating system writes its cache, usually within 30 seconds"
+	}
 	if d.Wanted.Sync != "always" {
-		return "An acknowledged write reaches the disks within a second, and a power failure before then can lose it. With aof_policy appendfsync-always, it is " + where + "."
+		return "An acknowledged write reaches the disks " + when + ", and a power failure before then can lose it. With aof_policy appendfsync-always, it is " + where + "."
 	}
 	return "An acknowledged write is " + where + "."
 }

@@ -184,3 +184,12 @@ func TestSnapshotSync(t *testing.T) {
 		t.Errorf("without aof_policy: %s, %v", w.Sync, err)
 	}
 }
+
+// TestDurability checks that the description promises no more than the sync policy gives.
+func TestDurability(t *testing.T) {
+	for policy, want := range map[string]string{"always": "write is on the disk", "everysec": "within a second", "no": "operating system"} {
+		if got := durability(nil, &state.Database{Wanted: state.Wanted{Sync: policy}}); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q in it", policy, got, want)
+		}
+	}
+}
