@@ -30,8 +30,7 @@ func logsOf(m memory, group uint32) (names []string) {
 
 // TestTrouble: what an archive lacks is an error that says so, and never another state.
 func TestTrouble(t *testing.T) {
-	w := simulated(t, seeds.New(t))
-	whole := w.archive()
+	w, whole := withInnerLog(t)
 	bare := maps.Clone(whole) // all entries from the first on, and no bases
 	maps.DeleteFunc(bare, func(name string, _ []byte) bool { return strings.HasPrefix(name, "base-") })
 	middle := w.now - 2500
@@ -239,5 +238,16 @@ func TestGap(t *testing.T) {
 	r, err := a.Check(context.Background())
 	if err != nil || len(r.Groups[1].Gaps) != 1 || len(r.Spans) != 1 || r.Spans[0].To >= inside {
 		t.Errorf("%v: %+v", err, r)
+	}
+}
+
+// withInnerLog returns a random archive in which later entries follow the second log file of shard 2.
+func withInnerLog(t *testing.T) (*world, memory) {
+	for seed := seeds.New(t); ; seed++ {
+		w := simulated(t, seed)
+		files := w.archive()
+		if logs := open(t, files).groups[1].logs; len(logs) > 2 && logs[len(logs)-1].Index > logs[1].Index {
+			return w, files
+		}
 	}
 }
