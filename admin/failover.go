@@ -12,7 +12,7 @@ import (
 
 // failover implements FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds] as a
 // leadership transfer. The order of the checks and the error texts match redis-server 7.0.15. FORCE
-// has no effect, because a node that lacks writes never becomes the leader.
+// does not affect the transfer, because a node that lacks writes never becomes the leader.
 func (rp *Replication) failover(s *transport.Session, args [][]byte) {
 	if rp.a.Node.Router.Cluster() {
 		s.Error("ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.")

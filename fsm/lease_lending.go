@@ -18,7 +18,8 @@ import (
 //
 //   - FENCE and LEASE INFO lock the lease for reading, and get a summary of its mark. A locked lease
 //     can be renewed, but does not expire.
-//   - A lease that is locked for writing cannot be renewed, so that time counts as an outage.
+//   - A lease that is locked for writing cannot be renewed, so its deadline is extended afterwards.
+//     As in an outage of the server, it loses at most a fifth of its TTL (OutageShare).
 //   - An attached key is always locked as if for writing. It cannot be deleted while it is locked, so
 //     it must not be readable after its lease has ended.
 //   - The coordinating shard reports the keys that the transaction deleted and created again. Their
@@ -69,12 +70,13 @@ func (l Leases) hidesWhileLocked(k watchedKey) bool {
 // locked is called when a transaction has locked a key.
 func (l Leases) locked(k *lockedKey) {
 	if r := l.index.Find(k.db, []byte(k.key)); r != nil && r.Running() && k.writes {
-		l.setDeadline(r, r.Deadline)
+		l.setDeadline(r, r.Deadline) // Sets r.Since to the start of the lock.
 	}
 }
 
 // unlocked is called when a transaction has returned a key. A lease that is due expires at once, so
-// that the next transaction cannot postpone it again.
+// that the next transaction cannot postpone it again, unless another shard or region decides that.
+// It also requests a sweep for attached keys whose deletion the lock has delayed.
 func (l Leases) unlocked(k *lockedKey) {
 	r := l.index.Find(k.db, []byte(k.key))
 	if r == nil {

@@ -26,7 +26,7 @@ const (
 	recheckInterval = 250 * time.Millisecond
 	// The times without a passed check after which a node is suspect, and is abandoned.
 	suspectAfter, abandonAfter = 2 * time.Second, 3 * time.Second
-	// A cluster-node-timeout above its default, in ms, replaces abandonAfter.
+	// With a cluster-node-timeout above this default, in ms, abandonFailed waits 3/4 of it instead.
 	defaultNodeTimeout = 15_000
 )
 

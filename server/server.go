@@ -168,7 +168,7 @@ func (s *server) buildNode() error {
 		return err
 	}
 	// The client port is taken before the node starts, so that a second process
-	// on it fails before it touches anything.
+	// on it fails before it opens the log.
 	if s.listening, err = network.OpenListeners(s.start, s.secure, log); err != nil {
 		return err
 	}

@@ -11,13 +11,13 @@ import (
 // Config is everything about a series except its samples.
 type Config struct {
 	Retention    int64 // In milliseconds. Zero keeps all samples.
-	ChunkSize    int64 // It is only reported. See chunkSamples.
+	ChunkSize    int64 // Only reported: a late sample rewrites its chunk, so chunks stay small.
 	Uncompressed bool
 	Policy       Policy
-	IgnoreTime   int64
+	IgnoreTime   int64 // IGNORE drops a sample that is this close to the last one in both time and value.
 	IgnoreValue  float64
 	Labels       []keyspace.Label
-	Links        Links
+	Links        Links // The compaction rules from and to this series.
 }
 
 // Defaults returns the settings of a series that is created without options.
@@ -93,6 +93,8 @@ var policyNames = []string{"block", "first", "last", "min", "max", "sum"}
 // String returns the name in lower case.
 func (p Policy) String() string { return policyNames[p-block] }
 
+// merge returns the value of a sample whose timestamp is written twice. As in Redis, a number wins
+// over NaN, except in the earlier dialect, which keeps the effect of older releases' log entries.
 func (d Dialect) merge(p Policy, old, in float64) (float64, error) {
 	switch {
 	case p == block, p > KeepLast && math.IsNaN(old) != math.IsNaN(in):

@@ -38,7 +38,7 @@ type api struct {
 }
 
 // Routes returns the routes for the data of databases. They require only that the caller can see
-// the database, which decides everything else. Reads use POST too, so that neither credentials nor
+// the database, which decides everything else. Data is read by POST, so that neither credentials nor
 // keys appear in a URL.
 func Routes(c Cluster) []*route.Route {
 	a := &api{cluster: c, catalog: &catalog{socket: c.SystemSocket}, running: make(chan struct{}, maxConcurrent)}

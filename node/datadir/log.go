@@ -4,6 +4,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// This file has helpers for rewriting the Raft logs of a stopped node. A conversion to another log
+// store empties its destination before it copies the entries, and a recovery empties its copy of a
+// log whose content it keeps in a snapshot.
+
 // EmptyLog deletes all entries of a log.
 func EmptyLog(l raft.LogStore) error {
 	first, last, err := LogBounds(l)

@@ -22,7 +22,7 @@ import (
 //
 // This file implements the subcommands of CHANGES. The text of each error is the reply to the client.
 
-// commandTimeout is how long each phase of a command is retried.
+// commandTimeout is how long most phases of a command are retried.
 const commandTimeout = 5 * time.Second
 
 // persist repeats try until it succeeds or is refused, or the time is up. It then returns a reply that

@@ -9,12 +9,16 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file serves "quorate backup", which fetches one RDB file for each shard. In cluster mode, it
+// follows redirects to the shard's primary, like any client. In plain mode, where the nodes appear
+// as one Redis server, any replica can supply the file once it has caught up.
+
 // Backup returns an RDB file of the shard that serves a slot, and its size. The file contains all
 // writes acknowledged before the call, and its Origin describes its content. In cluster mode this
 // node must lead the shard, and in plain mode it must have a replica. Otherwise, redirect is the
 // error reply for the client.
 func (fl *Files) Backup(slot int, kind fsm.File) (file io.ReadCloser, size int64, redirect string, err error) {
-	kind.Hidden = true
+	kind.Hidden = true // A restore also needs the stored replies of ONCE, and the fencing tokens.
 	part, done, redirect, err := fl.backupPart(slot, kind)
 	if errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) {
 		return nil, 0, fl.router.Redirect(slot), nil
@@ -57,6 +61,7 @@ func (fl *Files) backupPart(slot int, kind fsm.File) (part fsm.SnapshotPart, don
 	if g == nil {
 		return part, nil, redirect, nil
 	}
+	// An acknowledged cross-shard transaction may not have returned its new values to this shard yet.
 	if !g.AwaitWriteBacks(writeBackTimeout) {
 		return part, nil, "", store.ErrLent
 	}
