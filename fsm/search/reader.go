@@ -138,7 +138,8 @@ func (r *Reader) shows(d *document) bool {
 	return (r.serves == nil || r.serves(d.slot)) && !(r.expired && d.expiredAt(r.now))
 }
 
-// content returns the value that a document had when the Reader was opened, or false after an error.
+// content returns the value that a document had when the Reader was opened. It returns false if
+// the key is missing, or after an error.
 func (r *Reader) content(d *document) (content, bool) {
 	if r.m.Err() != nil {
 		return content{}, false

@@ -13,7 +13,8 @@ import (
 // files, need a conversion.
 //
 // The files redis*.go convert series from and to the layouts that Redis 8.0 and 8.8 were observed
-// to use. Both directions keep the boundaries of chunks, on which the rounding of sums depends.
+// to use. Both directions keep the boundaries of chunks, on which the rounding of sums depends,
+// except that a chunk from Redis with more than chunkSamples is split.
 
 const (
 	redisVersion    = 8 // Every Redis 8 reads it.

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// processors returns the cumulative CPU times from /proc/stat, in clock ticks, in the order of the
-// columns busyUser to idle.
+// processors returns the cumulative CPU times from /proc/stat, in clock ticks, or zeros after an
+// error. The machine's CPU metrics are the differences between two readings. The order is that of
+// those metrics: user, nice, system, interrupts, I/O wait, steal and idle.
 func processors() (all [7]float64) {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {

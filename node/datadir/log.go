@@ -5,8 +5,7 @@ import (
 )
 
 // This file has helpers for rewriting the Raft logs of a stopped node. A conversion to another log
-// store empties its destination before it copies the entries, and a recovery empties its copy of a
-// log whose content it keeps in a snapshot.
+// store, and a recovery from a lost majority, both empty the destination before they copy entries.
 
 // EmptyLog deletes all entries of a log.
 func EmptyLog(l raft.LogStore) error {

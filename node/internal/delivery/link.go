@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file streams Pub/Sub messages and keyspace events to another node, for its listeners:
+// subscribers and CLIENT TRACKING clients. As with one Redis server, a listener must get every
+// message in order, or lose its connection. If the node does not keep up, the sender therefore
+// discards the messages and reports that lapse, so that the node disconnects its listeners.
+
 // state is the sender's view of whether another node needs messages.
 type state uint8
 
@@ -180,7 +185,7 @@ func (h *Hub) probeUnknownLocked() {
 	}
 }
 
-// dropLocked stops sending all but probes to a node, and releases all callers that wait for it.
+// dropLocked discards the messages for a node, and releases all callers that wait for it.
 func (h *Hub) dropLocked(l *link, reason error) {
 	was := l.state
 	l.discard()
