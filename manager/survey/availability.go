@@ -70,15 +70,14 @@ func (o *Surveyor) Unserved(ctx context.Context, s *state.State, d *state.Databa
 		if why := now.unserved(d); away && why != "" {
 			return why
 		}
-		since, failing := now.failing[d.ID]
-		if !failing {
+		c := now.checks[d.ID]
+		if c == nil {
 			return ""
 		}
-		until := now.began
-		if len(d.Members) == 1 { // no election can have ended while the survey waited
-			until = now.ended
+		if <-c.done; c.since.IsZero() {
+			return ""
 		}
-		if until.Sub(since) >= confirmAfter || !retry.Sleep(ctx, cacheTTL) {
+		if c.confirmed || !retry.Sleep(ctx, cacheTTL) {
 			return "the database is unavailable: a shard has no primary that responds"
 		}
 	}
@@ -89,25 +88,68 @@ func established(d *state.Database) bool {
 	return d.Status != state.Pending && d.Status != state.Failed && d.Status != state.Deleting && d.Adoption == nil
 }
 
-// noteFailing records which databases are unavailable. before is the previous survey, or nil.
-func (o *Surveyor) noteFailing(ctx context.Context, s *state.State, now, before *Survey) {
-	now.failing = map[int]time.Time{}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, id := range s.DatabaseIDs() {
-		wg.Go(func() { // ends with the probes, which have timeouts
-			if d := s.Databases[id]; !established(d) || now.available(ctx, s, d) || o.probe(ctx, s, d, now) {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			now.failing[id] = now.began
-			if before != nil && !before.failing[id].IsZero() && now.began.Sub(before.began) < forgetAfter {
-				now.failing[id] = before.failing[id]
-			}
-		})
+// A check finds out whether one database is available. It runs in the background, so that a frozen
+// server delays only the requests about its own database. The fields are valid once done is closed.
+type check struct {
+	done      chan struct{}
+	ended     time.Time
+	since     time.Time // when the database was first found unavailable; zero if it is available
+	confirmed bool      // that has lasted longer than an election
+}
+
+// current reports whether the check is still running, or ended just before now.
+func (c *check) current(now time.Time) bool {
+	select {
+	case <-c.done:
+		return now.Sub(c.ended) < cacheTTL
+	default:
+		return true
 	}
-	wg.Wait()
+}
+
+// continuesAt reports whether a failure at the time now is likely the one that this check found.
+func (c *check) continuesAt(now time.Time) bool {
+	gap := now.Sub(c.ended)
+	return !c.since.IsZero() && (gap < confirmAfter || c.confirmed && gap < forgetAfter)
+}
+
+// startChecks gives each database a check. before is the previous survey, or nil.
+func (o *Surveyor) startChecks(ctx context.Context, s *state.State, now, before *Survey) {
+	now.checks = map[int]*check{}
+	for _, id := range s.DatabaseIDs() {
+		var last *check
+		if before != nil {
+			last = before.checks[id]
+		}
+		switch d := s.Databases[id]; {
+		case !established(d):
+		case last != nil && last.current(now.began):
+			now.checks[id] = last
+		default:
+			now.checks[id] = o.startCheck(ctx, s, d, now, last)
+		}
+	}
+}
+
+// startCheck checks a database in the background. last is its finished previous check, or nil.
+func (o *Surveyor) startCheck(ctx context.Context, s *state.State, d *state.Database, now *Survey, last *check) *check {
+	c := &check{done: make(chan struct{})}
+	go func() { // ends with the probes, which have timeouts
+		defer close(c.done)
+		available := now.available(ctx, s, d) || o.probe(ctx, s, d, now)
+		if c.ended = time.Now(); available {
+			return
+		}
+		if c.since = now.began; last != nil && last.continuesAt(now.began) {
+			c.since = last.since
+		}
+		until := now.began
+		if len(d.Members) == 1 { // no election can have ended while the probe waited
+			until = c.ended
+		}
+		c.confirmed = until.Sub(c.since) >= confirmAfter
+	}()
+	return c
 }
 
 // available reports whether a server knows a primary for every shard. If no server can tell, enough

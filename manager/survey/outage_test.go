@@ -122,3 +122,37 @@ func TestFrozenOnlyServer(t *testing.T) {
 		}
 	})
 }
+
+// TestFrozenServerDelaysNoSurvey checks that only the question about its database waits for a probe.
+func TestFrozenServerDelaysNoSurvey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &state.Database{ID: 1, Status: state.Active}
+		o, _ := surveyed(t, d, 1)
+		o.Machines.(*controltest.Machines).Answer = func(*state.Database, *state.Member, []any) (string, error) {
+			<-time.After(confirmAfter)
+			return "", context.DeadlineExceeded
+		}
+		began := time.Now()
+		if o.Survey(t.Context()); time.Since(began) > 0 {
+			t.Errorf("the survey took %s", time.Since(began))
+		}
+		if o.Unserved(t.Context(), o.Cluster.Load().State(), d) == "" {
+			t.Error("the frozen database is available")
+		}
+	})
+}
+
+// TestSeparateElections checks that two brief failures do not add up to an outage.
+func TestSeparateElections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &state.Database{ID: 1, Status: state.Active}
+		o, report := surveyed(t, d, 3)
+		o.Survey(t.Context())
+		<-time.After(forgetAfter / 2)
+		healthy := &host.Figures{Info: map[string]string{"master_link_status": "up"}}
+		defer time.AfterFunc(time.Second, func() { report(healthy) }).Stop()
+		if why := o.Unserved(t.Context(), o.Cluster.Load().State(), d); why != "" {
+			t.Error(why)
+		}
+	})
+}

@@ -29,9 +29,8 @@ type Survey struct {
 	Shards    []Shard               // ordered by database and shard
 	Witnesses []Shard               // likewise; they vote, but do not count as shards
 
-	began   time.Time
-	ended   time.Time
-	failing map[int]time.Time // by database ID: since when surveys have found it unavailable
+	began  time.Time
+	checks map[int]*check // by database ID
 }
 
 // Shard is one replica of a shard.
@@ -127,8 +126,7 @@ func (o *Surveyor) collect(ctx context.Context) *Survey {
 	for _, id := range s.DatabaseIDs() {
 		now.add(s, s.Databases[id])
 	}
-	o.noteFailing(ctx, s, now, o.cached)
-	now.ended = time.Now()
+	o.startChecks(ctx, s, now, o.cached)
 	return now
 }
 
