@@ -64,7 +64,7 @@ var stageCommand = &Command{Write: onWrite(applyStageMessage), Level: rules.Stag
 	Spec: command.Spec{Name: "#SPOOL", Arity: 2}}
 
 // StageMessage is the argument of #SPOOL. It begins with its kind and the ID of a restore, which is not
-// zero. Every message may be repeated.
+// zero. Every message may be repeated. LoadStage ignores its ID, and each one loads more.
 type StageMessage []byte
 
 const (

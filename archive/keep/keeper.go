@@ -128,7 +128,7 @@ func (k *Keeper) Set(t *Target) {
 	}
 	before := k.ended[t.Shown]
 	k.current, k.ended[t.Shown] = n, n.done
-	// Owned by Keeper. Stops with ctx, or when n.stop closes; Close waits.
+	// Owned by Keeper. Stops if canceled, or when n.stop closes; Close waits.
 	go n.run(before)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Fields refers to unexported fields of one running Raft instance. Its methods never block and are
+// Fields refers to unexported fields of one running Raft instance. Its methods do no I/O and are
 // safe for concurrent use.
 type Fields struct {
 	conf             *atomic.Value // holds a raft.Config

@@ -243,7 +243,7 @@ func CheckStored(s *state.State, settings map[string]string) error {
 	return nil
 }
 
-// inSeries reports whether a backup's name has the form SERIES-TIMESTAMP.
+// inSeries reports whether a backup's name resembles SERIES-TIMESTAMP.
 func inSeries(series, name string) bool {
 	at, is := strings.CutPrefix(name, series+"-")
 	return is && strings.Trim(at, "0123456789TZ") == ""

@@ -29,6 +29,9 @@ type Cluster interface {
 	Regions(ctx context.Context) map[int]*roster.Status
 }
 
+// Redis Enterprise has two generations of Prometheus metrics: v1 with precomputed rates, and v2 with
+// counters. Both are served, so that dashboards for either work. They call a database "bdb".
+
 // Handler serves the v1 metrics at / and /metrics, the v2 metrics at /v2, and the v2 metrics of
 // this machine alone at /v2/node.
 func Handler(c Cluster, log hclog.Logger) http.Handler {

@@ -1,6 +1,7 @@
 package stdlib
 
-// The character classes of the C locale.
+// These are the character classes of the C locale, for Lua's patterns and string functions. Redis
+// classifies single bytes with C's ctype.h, so Go's Unicode classes would give other results.
 
 func isLower(c byte) bool   { return 'a' <= c && c <= 'z' }
 func isUpper(c byte) bool   { return 'A' <= c && c <= 'Z' }

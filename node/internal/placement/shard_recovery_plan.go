@@ -18,7 +18,7 @@ import (
 // This file lists shards without a majority for the operator, and checks the preconditions of a
 // recovery. It asks every node for its replicas, because the slot map does not know which disks are
 // lost. A shard counts as lost only if the responding voters are not a majority of the newest
-// replica's configuration, and the map shows the others as failed or removed.
+// replica's configuration, and the others have failed, were removed, or have lost their replica.
 
 // LostGroup is a shard that has no leader or is about to lose it.
 type LostGroup struct {
