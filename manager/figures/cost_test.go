@@ -49,7 +49,8 @@ func processorTime(t *testing.T, sockets []string) (own, others time.Duration) {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano()), others
 }
 
-// TestServersCost needs flags, as its result is figures: see figures.txt.
+// TestServersCost measures the CPU time that sampling running servers takes. Run it as root, with
+// -figures.servers '/var/lib/quorate-manager/servers/database-*/op' -v.
 func TestServersCost(t *testing.T) {
 	sockets, _ := filepath.Glob(*servers)
 	if len(sockets) == 0 {
