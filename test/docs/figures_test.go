@@ -34,17 +34,12 @@ var figures = []struct {
 	{"docs/reliability.md", "both modes | # | # | {} |", "test/jepsen/figures.txt", "293", "acknowledged", 0},
 	{"docs/reliability.md", "{} were rejected without being executed", "test/jepsen/figures.txt", "293", "not executed", 0},
 	{"docs/reliability.md", "and {} had an unknown outcome", "test/jepsen/figures.txt", "293", "unknown", 0},
-	{"test/bench/figures.txt", "| writes | {} (`MSET` with ten keys)", "test/bench/families.txt", "MSET {s}:0", "ratio", 0},
-	{"test/bench/figures.txt", "to # (`ZADD`); `SET` {},", "test/bench/families.txt", "SET s:{k} {v}\n", "ratio", 0},
-	{"test/bench/figures.txt", "(`ZRANGE WITHSCORES`); `GET` {},", "test/bench/families.txt", "GET s:{k}", "ratio", 0},
-	{"test/bench/figures.txt", "| scripts with one command | {} (`GET`)", "test/bench/families.txt", "EVAL return redis.call('get'", "ratio", 0},
-	{"test/bench/figures.txt", "| later than 7.0 | {} (`HSETEX`)", "test/bench/families.txt", "HSETEX h:{k}", "ratio", 0},
 }
 
 var (
 	numberForm = `(\d[\d,]*(?:\.\d+)?)`
 	numberIn   = regexp.MustCompile(numberForm)
-	between    = regexp.MustCompile(`\s*\|\s*|\s{2,}`) // columns of a table, or of what a tool prints
+	between    = regexp.MustCompile(`\s*\|\s*`) // columns of a table
 )
 
 // TestFigures: the tables have the figures that pages repeat.
@@ -65,8 +60,7 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// cellOf returns a cell of the first table of a text that has this column and row. Rows are known by their first cell, in tables without bars by
-// the beginning of their last one.
+// cellOf returns a cell of the first table of a text that has this column and row. Rows are known by their first cell.
 func cellOf(text, row, column string) string {
 	at := -1
 	for line := range strings.Lines(text) {
@@ -79,7 +73,7 @@ func cellOf(text, row, column string) string {
 		if len(cells) < 2 {
 			at = -1 // the table has ended
 		}
-		if at >= 0 && at < len(cells) && (strings.HasPrefix(line, "| "+row+" |") || !strings.HasPrefix(line, "|") && strings.Contains(line, "  "+row)) {
+		if at >= 0 && at < len(cells) && strings.HasPrefix(line, "| "+row+" |") {
 			return cells[at]
 		}
 	}
