@@ -108,8 +108,9 @@ func (c *check) current(now time.Time) bool {
 }
 
 // continuesAt reports whether a failure at the time now is likely the one that this check found.
-func (c *check) continuesAt(now time.Time) bool {
-	gap := now.Sub(c.ended)
+// surveyed is the end of the last survey that used the check, before which no other could start.
+func (c *check) continuesAt(now, surveyed time.Time) bool {
+	gap := min(now.Sub(c.ended), now.Sub(surveyed))
 	return !c.since.IsZero() && (gap < confirmAfter || c.confirmed && gap < forgetAfter)
 }
 
@@ -132,15 +133,16 @@ func (o *Surveyor) startChecks(ctx context.Context, s *state.State, now, before 
 }
 
 // startCheck checks a database in the background. last is its finished previous check, or nil.
+// The caller holds o.mu.
 func (o *Surveyor) startCheck(ctx context.Context, s *state.State, d *state.Database, now *Survey, last *check) *check {
-	c := &check{done: make(chan struct{})}
+	c, surveyed := &check{done: make(chan struct{})}, o.finished
 	go func() { // ends with the probes, which have timeouts
 		defer close(c.done)
 		available := now.available(ctx, s, d) || o.probe(ctx, s, d, now)
 		if c.ended = time.Now(); available {
 			return
 		}
-		if c.since = now.began; last != nil && last.continuesAt(now.began) {
+		if c.since = now.began; last != nil && last.continuesAt(now.began, surveyed) {
 			c.since = last.since
 		}
 		until := now.began

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/manager/cluster"
 	"github.com/quorate/quorate/manager/cluster/clustertest"
+	"github.com/quorate/quorate/manager/control"
 	"github.com/quorate/quorate/manager/control/controltest"
 	"github.com/quorate/quorate/manager/host"
 	"github.com/quorate/quorate/manager/shards"
@@ -153,6 +154,32 @@ func TestSeparateElections(t *testing.T) {
 		defer time.AfterFunc(time.Second, func() { report(healthy) }).Stop()
 		if why := o.Unserved(t.Context(), o.Cluster.Load().State(), d); why != "" {
 			t.Error(why)
+		}
+	})
+}
+
+// slowMachines makes each survey take as long as it does while a machine drops all packets.
+type slowMachines struct{ control.Machines }
+
+func (m slowMachines) Look(ctx context.Context, figures bool) map[int]*host.Report {
+	<-time.After(2*time.Second + dialTimeout)
+	return m.Machines.Look(ctx, figures)
+}
+
+// TestSlowSurveysConfirmOutage interleaves the surveys of Unserved with those of another client,
+// which reuse the last check. Unserved waits until a check is confirmed.
+func TestSlowSurveysConfirmOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &state.Database{ID: 1, Status: state.Active}
+		o, _ := surveyed(t, d, 3)
+		o.Machines = slowMachines{o.Machines}
+		for round := range 3 {
+			c := o.get(t.Context(), true, func() bool { return false }).checks[d.ID]
+			if <-c.done; c.confirmed != (round > 0) {
+				t.Errorf("round %d: confirmed is %v", round, c.confirmed)
+			}
+			o.Survey(t.Context())
+			<-time.After(cacheTTL)
 		}
 	})
 }
