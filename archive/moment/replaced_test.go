@@ -289,3 +289,44 @@ func TestTargetInMissingFirstFile(t *testing.T) {
 		}
 	}
 }
+
+// warns restores the latest state, and reports whether that warned of lost writes.
+func warns(t *testing.T, files memory) bool {
+	a, progress := open(t, files), &doubts{Progress: quiet{t}}
+	a.o.Progress = progress
+	m, err := a.Find(t.Context(), Wish{})
+	if err == nil {
+		_, err = lists(a, m)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return progress.warned
+}
+
+// The file after the missing one starts with a barrier or with the no-op of a third leader.
+func TestEmptyEntryAfterUnlabelledGap(t *testing.T) {
+	old, _ := logUpTo(t, 100, 100)
+	for _, last := range []uint64{81, 91} { // The missing file has no writes, or ten.
+		now, _ := logUpTo(t, 80, last)
+		files := memory{}
+		putLog(t, files, 1, 1, old)
+		write := archive.Record{Index: 92, Term: 2, Data: now[len(now)-2].Data}
+		putLog(t, files, 1, 2, []archive.Record{{Index: 91, Term: 2}, write, {At: crashed + 1015, Index: 92}})
+		if !warns(t, files) {
+			t.Errorf("%d: lost writes were restored without a warning", last)
+		}
+	}
+}
+
+// A leader that crashes during its first upload leaves only a label. Its successor repeats the file.
+func TestLabelOfUnfinishedUpload(t *testing.T) {
+	old, _ := logUpTo(t, 80, 80)
+	unfinished := archive.File{Kind: archive.Log, Group: 1, Index: 1, Node: "a", Term: 2}
+	files := memory{archive.LabelPrefix + unfinished.Name(): nil}
+	putLog(t, files, 1, 1, old)
+	putLog(t, files, 1, 3, append(old, []archive.Record{{Index: 81, Term: 2}, {Index: 82, Term: 3}, {At: crashed + 1000, Index: 82}}...))
+	if warns(t, files) {
+		t.Error("a complete archive caused a warning")
+	}
+}

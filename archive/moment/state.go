@@ -79,6 +79,8 @@ type replay struct {
 	term         uint64 // see walk
 	baseVerified bool   // there is no base, or a later entry's hash chain has matched it
 	seam         *seam  // the change of term that awaits confirmation, or nil
+	source       *file  // the log file that supplied the last entry, or nil
+	joined       uint64 // the entry before a change of both term and file, until the next write
 	machine      *fsm.Machine
 	skip         []fsm.Poison
 	doubtful     bool // the base may contain lost entries: see base
@@ -98,6 +100,7 @@ func (r *replay) run(ctx context.Context) error {
 		return err
 	}
 	r.from, r.baseVerified, r.seam = from, from == nil, nil
+	r.source, r.joined = nil, 0
 	index, size := uint64(0), int64(0)
 	if from != nil {
 		index, size = from.Index, from.size
@@ -229,22 +232,29 @@ func (r *replay) apply(rec archive.Record) error {
 type seam struct {
 	applied uint64 // the last write before it
 	gap     *Gap   // the error if the entries were lost
+	exact   bool   // no base hides the start of the term, so its leader had applied that write
 }
 
 // checkHistory checks that rec continues the replayed entries, the last of which has lastTerm.
-// Within a term, Raft guarantees that. A new term is in doubt if a file was bypassed, or if it does
-// not begin with a no-op. A hash chain must then confirm all writes before it.
+// Within a term or a file, Raft guarantees that. Otherwise, a new term is in doubt if a file was
+// bypassed, or if it does not begin with a no-op. A hash chain must then confirm all earlier writes.
+//
+// An empty entry is no proof, because it may be a barrier or follow a missing term. If the next
+// write does not match, that causes only a warning, because a diverged leader looks the same.
 func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
 	lacksNoOp := false
-	if rec.Term > lastTerm {
+	if rec.Term > lastTerm && r.a.reading != r.source {
 		f, bypassed := r.bypassed(rec.Index, lastTerm)
 		afterBase := r.from != nil && rec.Index == r.from.Index+1 // The base may contain the no-op.
 		lacksNoOp = len(rec.Data) > 0 && (bypassed || !afterBase)
 		if bypassed || len(rec.Data) > 0 {
-			r.seam = &seam{r.machine.Index(), r.a.gap(r.g, cmp.Or(f.Index, rec.Index-1), rec.Index-1, 0)}
+			r.seam = &seam{r.machine.Index(), r.a.gap(r.g, cmp.Or(f.Index, rec.Index-1), rec.Index-1, 0), !afterBase}
+		} else {
+			r.joined = rec.Index - 1
 		}
 	}
-	if r.seam == nil || len(rec.Data) == 0 {
+	r.source = r.a.reading
+	if r.seam == nil && r.joined == 0 || len(rec.Data) == 0 {
 		return nil
 	}
 	h, _, err := fsm.ParseHeader(rec.Data)
@@ -252,11 +262,16 @@ func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
 		return fmt.Errorf("shard %d: entry %d: %w", r.g.id, rec.Index, err)
 	}
 	switch chain, known := r.machine.ChainAfter(h.Applied); {
+	case r.seam == nil:
+		if h.Applied != r.machine.Index() || h.Chain != r.machine.Chain() {
+			r.a.warnUnconfirmed(r.g, r.joined)
+		}
 	case known && chain == h.Chain && h.Applied >= r.seam.applied:
 		r.seam = nil
-	case lacksNoOp, known && chain != h.Chain && r.baseVerified:
+	case lacksNoOp, r.seam.exact && h.Applied < r.seam.applied, known && chain != h.Chain && r.baseVerified:
 		return r.seam.gap
 	}
+	r.joined = 0
 	return nil
 }
 
