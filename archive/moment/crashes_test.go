@@ -67,9 +67,12 @@ func newHistory(t *testing.T, seed uint64, loses bool) *history {
 	return h
 }
 
-// elect starts a shard's next term. Only entries of the previous term can be lost.
+// elect starts a shard's next term. A loss sometimes reaches back beyond the previous term.
 func (h *history) elect(s *historyShard, loses bool) {
 	if own := slices.IndexFunc(s.records, func(r archive.Record) bool { return r.Term == h.term-1 }); loses {
+		if h.r.IntN(3) == 0 {
+			own = 0
+		}
 		kept := max(2, own+h.r.IntN(len(s.records)-own))
 		s.records, s.numbers = s.records[:kept], s.numbers[:kept]
 	}
@@ -89,7 +92,7 @@ func (h *history) elect(s *historyShard, loses bool) {
 	}
 }
 
-// commit appends an entry to a shard's log. Without operations, it is a new leader's no-op.
+// commit appends an entry to a shard's log. Without operations, it is a no-op or a barrier.
 func (h *history) commit(s *historyShard, number int, ops ...fsm.Op) {
 	r := archive.Record{Index: uint64(len(s.records) + 1), Term: h.term}
 	if len(ops) > 0 {
@@ -116,6 +119,9 @@ func (h *history) write(s *historyShard) {
 		h.notePoint(s)
 	}
 	h.now += 10
+	if h.r.IntN(4) == 0 {
+		h.commit(s, 0)
+	}
 	number := len(h.targets) + 1
 	h.commit(s, number, push("list", number))
 	after := target{at: h.now + 1, entry: entryRef{s.id, s.machine.Index()}}
@@ -163,8 +169,10 @@ func (h *history) restore(a *Archive, w Wish) ([][]int, error) {
 
 func (h *history) expect(a *Archive, w Wish, want [][]int) {
 	h.t.Helper()
-	if got, err := h.restore(a, w); err != nil || !slices.EqualFunc(got, want, slices.Equal) {
-		h.t.Fatalf("%+v: got %v, %v, want %v", w, got, err, want)
+	progress := &doubts{Progress: quiet{h.t}}
+	a.o.Progress = progress
+	if got, err := h.restore(a, w); err != nil || progress.warned || !slices.EqualFunc(got, want, slices.Equal) {
+		h.t.Fatalf("%+v: got %v, %v, warned %v, want %v", w, got, err, progress.warned, want)
 	}
 }
 

@@ -39,6 +39,10 @@ func (a *Archive) lossAfter(ctx context.Context, g *group, term uint64) (loss, e
 		if from, err := a.replacedFrom(ctx, g, f, files[0].Term); err != nil || from != endless {
 			return loss{last.at, from, files[0].Term}, err
 		}
+		// If this leader continued the log, the entries were lost only in a later crash.
+		if s, _, err := a.atWriter(ctx, files, endless); err != nil || s.index > last.index {
+			return loss{}, err
+		}
 	}
 	return loss{}, nil
 }
