@@ -38,6 +38,8 @@ type Moment struct {
 	// steps are those of each shard around that time, after its entry in from.
 	steps map[uint32][]Step
 	from  map[uint32]uint64
+	lost  map[uint32]uint64 // the first entry of each shard that the next crash lost, if any
+	empty map[entryRef]bool // the scanned entries that have no data
 }
 
 // EndError means that the archive ends before the requested time. A retry may succeed if a server
@@ -96,6 +98,7 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 			m.Cut.excludeCommits(steps, entryRef{w.Group, w.Before})
 		}
 		before := maps.Clone(m.Cut)
+		m.excludeUnfounded(steps, from)
 		m.Cut.Lower(Links(steps))
 		whole := true
 		for id, n := range m.Cut {
@@ -255,9 +258,14 @@ func (a *Archive) scanAround(ctx context.Context, m *Moment, ms int64) (steps ma
 			m.terms[g.id] = endless
 		}
 	}
+	start, err := a.scanStart(ctx, m, at)
+	if err != nil {
+		return nil, nil, err
+	}
+	m.empty = map[entryRef]bool{}
 	steps, from = map[uint32][]Step{}, map[uint32]uint64{}
 	for _, g := range a.groups {
-		s, _, err := a.at(ctx, g, m.At-ms)
+		s, _, err := a.at(ctx, g, start-ms)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -299,6 +307,9 @@ func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, 
 				} else if h.Time < m.At {
 					cut++
 				}
+			}
+			if len(r.Data) == 0 {
+				m.empty[entryRef{g.id, r.Index}] = true
 			}
 			more, err := Steps(r)
 			found = append(found, more...)
