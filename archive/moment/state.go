@@ -261,6 +261,7 @@ func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
 	if err != nil {
 		return fmt.Errorf("shard %d: entry %d: %w", r.g.id, rec.Index, err)
 	}
+	firstWrite := r.seam != nil && r.machine.Index() == r.seam.applied
 	switch chain, known := r.machine.ChainAfter(h.Applied); {
 	case r.seam == nil:
 		if h.Applied != r.machine.Index() || h.Chain != r.machine.Chain() {
@@ -268,7 +269,7 @@ func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
 		}
 	case known && chain == h.Chain && h.Applied >= r.seam.applied:
 		r.seam = nil
-	case lacksNoOp, r.seam.exact && h.Applied < r.seam.applied, known && chain != h.Chain && r.baseVerified:
+	case lacksNoOp, r.seam.exact && firstWrite && h.Applied != r.seam.applied, known && chain != h.Chain && r.baseVerified:
 		return r.seam.gap
 	}
 	r.joined = 0
