@@ -57,6 +57,7 @@ func Known(ctx context.Context, from Source, s *state.State, now *survey.Survey)
 		}
 	}
 	regions := from.Regions(ctx)
+	ctx = survey.ForRequest(ctx)
 	for _, id := range s.DatabaseIDs() {
 		one := knownOf(now, s.Databases[id])
 		saved, done := plan.Of(s, id), plan.RecordOf(s, id)

@@ -45,8 +45,8 @@ func Handler(c Cluster, log hclog.Logger) http.Handler {
 			}
 			registry := prometheus.NewRegistry()
 			registry.MustRegister(collector(func(out chan<- prometheus.Metric) {
-				collect(&scrape{ctx: r.Context(), out: out, c: c, key: "bdb", state: s, present: c.Figures().Present(r.Context()), survey: c.Survey(r.Context()),
-					regions: c.Regions(r.Context())})
+				collect(&scrape{ctx: survey.ForRequest(r.Context()), out: out, c: c, key: "bdb", state: s,
+					present: c.Figures().Present(r.Context()), survey: c.Survey(r.Context()), regions: c.Regions(r.Context())})
 			}))
 			// One invalid metric must not fail the whole scrape.
 			promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, ErrorLog: logger{log}}).ServeHTTP(w, r)

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/manager/machine"
 	"github.com/quorate/quorate/manager/requests"
 	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/manager/survey"
 )
 
 // This file serves /v1/bdbs, Redis Enterprise's API for creating, reading, changing and deleting
@@ -21,6 +22,7 @@ import (
 
 func (a *api) databases() {
 	a.handle("GET /v1/bdbs", access.ViewDatabases, func(r *request) (any, error) {
+		r.Request = r.WithContext(survey.ForRequest(r.Context()))
 		all := []any{}
 		for _, id := range r.s.DatabaseIDs() {
 			all = append(all, a.described(r, r.s.Databases[id]))

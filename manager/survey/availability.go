@@ -58,6 +58,26 @@ func (o *Surveyor) serving(ctx context.Context, s *state.State, away map[int]tim
 	return all
 }
 
+type requestKey struct{}
+
+// ForRequest returns a context in which calls of Unserved share a survey. Use it for one pass over
+// the databases, where waiting for each slow check would otherwise let the next one expire.
+func ForRequest(ctx context.Context) context.Context {
+	return context.WithValue(ctx, requestKey{}, new(atomic.Pointer[Survey]))
+}
+
+// surveyFor returns the request's survey. If it has none, or renew is set, it gets a recent one.
+func (o *Surveyor) surveyFor(ctx context.Context, renew bool) *Survey {
+	shared, ok := ctx.Value(requestKey{}).(*atomic.Pointer[Survey])
+	if !ok {
+		shared = new(atomic.Pointer[Survey])
+	}
+	if renew || shared.Load() == nil {
+		shared.Store(o.get(ctx, true, func() bool { return time.Since(o.finished) < cacheTTL }))
+	}
+	return shared.Load()
+}
+
 // Unserved explains why a database is unavailable, or returns "". If a failure is new, it waits a
 // few seconds to see whether it lasts.
 func (o *Surveyor) Unserved(ctx context.Context, s *state.State, d *state.Database) string {
@@ -65,8 +85,8 @@ func (o *Surveyor) Unserved(ctx context.Context, s *state.State, d *state.Databa
 	if !away && !established(d) {
 		return ""
 	}
-	for {
-		now := o.get(ctx, true, func() bool { return time.Since(o.finished) < cacheTTL })
+	for again := false; ; again = true {
+		now := o.surveyFor(ctx, again)
 		if why := now.unserved(d); away && why != "" {
 			return why
 		}

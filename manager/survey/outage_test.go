@@ -183,3 +183,51 @@ func TestSlowSurveysConfirmOutage(t *testing.T) {
 		}
 	})
 }
+
+// slowProbes makes the servers of databases with odd IDs reply a second later than the others.
+type slowProbes struct{ control.Machines }
+
+func (slowProbes) Command(_ context.Context, _ *state.State, d *state.Database, _ *state.Member, _ int64, _ [][]any) ([]string, error) {
+	<-time.After(time.Duration(1+d.ID%2) * time.Second)
+	return []string{`{"groups":[{"id":1,"slots":[{}],"leader":"a"}]}`}, nil
+}
+
+// TestManySlowDatabases checks that a request about all databases waits for one survey and one
+// probe, although the checks end at different times.
+func TestManySlowDatabases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, m, in := clustertest.New(t, 3), &controltest.Machines{}, &atomic.Pointer[cluster.Cluster]{}
+		in.Store(c.Cluster)
+		c.Set(t, func(s *state.State) {
+			for id := 1; id <= 20; id++ {
+				s.Databases[id] = &state.Database{ID: id, Status: state.Active}
+				s.AddMember(s.Databases[id], 1).Joined = true
+			}
+		})
+		o := &Surveyor{Cluster: in, Machines: slowMachines{slowProbes{m}}}
+		ctx, s, began := ForRequest(t.Context()), in.Load().State(), time.Now()
+		for _, id := range s.DatabaseIDs() {
+			if why := o.Unserved(ctx, s, s.Databases[id]); why != "" {
+				t.Error(why)
+			}
+		}
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("the request took %s", took)
+		}
+	})
+}
+
+// TestRequestSeesElectionEnd checks that a request does not keep a survey that was inconclusive.
+func TestRequestSeesElectionEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &state.Database{ID: 1, Status: state.Active}
+		o, report := surveyed(t, d, 3)
+		healthy := &host.Figures{Info: map[string]string{"master_link_status": "up"}}
+		defer time.AfterFunc(time.Second, func() { report(healthy) }).Stop()
+		ctx, cancel := context.WithTimeout(ForRequest(t.Context()), time.Minute)
+		defer cancel()
+		if why := o.Unserved(ctx, o.Cluster.Load().State(), d); why != "" {
+			t.Error(why)
+		}
+	})
+}
