@@ -41,7 +41,8 @@ func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent 
 		for _, d := range v.Databases {
 			if v.has(node, d.ID) {
 				failed := v.failedServers(d)
-				moving = moving || d.Reason == "" || progressing.MatchString(d.Reason) && !d.unavailable() && failed == ""
+				outage := d.unavailable() && d.Status != "pending"
+				moving = moving || d.Reason == "" || progressing.MatchString(d.Reason) && !outage && failed == ""
 				why = append(why, fmt.Sprintf("%s has not moved yet: %s", d.Name, d.Reason+failed))
 			}
 		}

@@ -34,13 +34,28 @@ func TestMaintainReportsFailedServer(t *testing.T) {
 	}
 }
 
+// TestMaintainWaitsForCreation checks that a database that is not available yet is no obstacle.
+func TestMaintainWaitsForCreation(t *testing.T) {
+	for status, waits := range map[string]bool{"pending": true, "active": false} {
+		fields := fmt.Sprintf(`"status":%q,"available":false,"status_reason":"draining node 3"`, status)
+		if stays, err := maintainWith(t, fields); err != nil || (stays == "") != waits {
+			t.Errorf("%s: got %q, %v", status, stays, err)
+		}
+	}
+}
+
 // maintain drains node 3, whose database moves after a few polls. Node 2 has at most one problem.
 func maintain(t *testing.T, reason string, problems ...string) (stays string, err error) {
+	return maintainWith(t, fmt.Sprintf(`"status_reason":%q`, reason), problems...)
+}
+
+// maintainWith is like maintain for a database with the given JSON fields.
+func maintainWith(t *testing.T, fields string, problems ...string) (stays string, err error) {
 	var polls atomic.Int32
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == "/v1/bdbs":
-			fmt.Fprintf(w, `[{"uid":1,"name":"db","status_reason":%q}]`, reason)
+			fmt.Fprintf(w, `[{"uid":1,"name":"db",%s}]`, fields)
 		case r.URL.Path == "/v1/shards" && polls.Add(1) < 3:
 			fmt.Fprint(w, `[{"bdb_uid":1,"node_uid":"3"}]`)
 		case r.URL.Path == "/v1/nodes/status":

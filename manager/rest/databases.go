@@ -191,9 +191,12 @@ func (a *api) described(r *request, d *state.Database) map[string]any {
 	all, fields := database(r.s, d), r.URL.Query().Get("fields")
 	maps.Copy(all, backups.Shown(r.s, d.ID, a.m.Operator().Progress(r.Context())))
 	why := a.m.Unserved(r.Context(), r.s, d)
-	all["status_reason"], all["available"] = cmp.Or(d.Reason, why), why == ""
+	all["status_reason"], all["available"] = cmp.Or(d.Reason, why), created(d.Status) && why == ""
 	return selectFields(all, fields)
 }
+
+// created reports whether a database's creation has succeeded. Until then, Unserved checks nothing.
+func created(status state.Status) bool { return status != state.Pending && status != state.Failed }
 
 // shown builds the response to a change of a database, with notices about its side effects.
 func (a *api) shown(d *state.Database, err error, notices ...string) (map[string]any, error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/manager/alerts"
 	"github.com/quorate/quorate/manager/backups"
 	"github.com/quorate/quorate/manager/health"
+	"github.com/quorate/quorate/manager/state"
 )
 
 // health adds the routes that serve the findings of package health.
@@ -57,7 +58,7 @@ func findingsOf(report []health.Finding, database int) (all []health.Finding) {
 // databaseStatus summarizes a database's health as one of Redis Enterprise's status values.
 func databaseStatus(report []health.Finding, d *health.Database) string {
 	switch {
-	case d.Unserved:
+	case d.Unserved || !created(state.Status(d.Status)):
 		return "down"
 	case health.Worst(findingsOf(report, d.ID)) != health.OK:
 		return "warning"
