@@ -85,3 +85,16 @@ func TestManagerBackupRejectsURL(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// TestLoginHintsAreComplete checks that the suggested commands have their required arguments.
+func TestLoginHintsAreComplete(t *testing.T) {
+	run := fakeManager(t, "--json=false")
+	for line, want := range map[string]string{
+		"ldap set uris=ldaps://127.0.0.1":  "quorate manager ldap test USER\n",
+		"sso set issuer=https://127.0.0.1": "quorate manager sso test\n",
+	} {
+		if out, err := run(line); err != nil || !strings.HasSuffix(out, want) {
+			t.Errorf("%s: got %q, %v, want %q", line, out, err, want)
+		}
+	}
+}

@@ -57,7 +57,11 @@ func (f *managerFlags) runExternalLogin(ctx context.Context, c *remote.Client, s
 		if err == nil {
 			err = s.Change(ctx, c, fields)
 		}
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, "The settings are saved. To test them, run: "+f.cmd.Parent().CommandPath()+" test"))
+		test := f.cmd.Parent().CommandPath() + " test"
+		if s == remote.LDAP {
+			test += " USER"
+		}
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, "The settings are saved. To test them, run: "+test))
 	case "test":
 		var who map[string]string
 		if len(words) > 1 {
