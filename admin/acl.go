@@ -33,7 +33,7 @@ func (ac *ACLCommands) aclCommand() *transport.Command {
 	return &transport.Command{
 		Spec: command.Spec{Name: "ACL", Arity: -2, Group: "server", Since: "6.0.0", Complexity: "That of the subcommand.",
 			Summary: "Manages users and their permissions.",
-			Differs: "In a cluster, `SETUSER`, `DELUSER` and `LOAD` change the users on all " +
+			Differs: "With several nodes, `SETUSER`, `DELUSER` and `LOAD` change the users on all " +
 				"nodes, and reply when all reachable nodes have applied the change. If the slot " +
 				"map has no majority, nothing changes.\n" +
 				"`LIST`, `GETUSER`: Individual commands are sorted by name. Inside a selector, " +

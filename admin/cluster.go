@@ -67,7 +67,8 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 				"harmless.\n" +
 				"`NODES`, `SLOTS`, `SHARDS`: Only nodes that were assigned with `REPLICATE` are " +
 				"shown as replicas. All other nodes are shown as masters, and the replicas that " +
-				"they hold of other shards are not listed. The `PING` and `PONG` times are 0.\n" +
+				"they hold of other shards are not listed. The `PONG` time is the last contact with " +
+				"the node. The `PING` time is 0 while the node is connected.\n" +
 				"`BUMPEPOCH` always replies `STILL`, and `SET-CONFIG-EPOCH` has no effect, because " +
 				"epochs are Raft terms.\n" +
 				"`FORGET` also works on a plain server with several nodes, for both dead and " +
@@ -83,8 +84,9 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 				"`RESET` gives the node a new ID even with `SOFT`, because the old ID has voted in " +
 				"elections.\n" +
 				"`SETSLOT MIGRATING` and `IMPORTING` only mark a slot. The first `MIGRATE` of one " +
-				"of its keys, or `SETSLOT NODE`, moves the whole slot, so clients never get " +
-				"`-ASK`. `SETSLOT NODE` replies when the target has the slot and its keys. For " +
+				"of its keys, or `SETSLOT NODE` on the target, moves the whole slot, so clients " +
+				"never get `-ASK`. `SETSLOT NODE` replies when the target has the slot and its keys. " +
+				"For " +
 				"consecutive slots, as redis-cli moves them, it replies up to a second earlier, " +
 				"and the slot remains available on its old node until it has moved.\n" +
 				"`SHARDS`: `replication-offset` counts log entries.\n" +

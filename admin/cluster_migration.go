@@ -27,13 +27,13 @@ func (cc *ClusterCommands) clusterMigration() *transport.Command {
 		Summary: "Migrates slots and their keys to this node, and shows and controls migrations.",
 		Differs: "This command also works in plain mode, although clients see no slots " +
 			"there.\n" +
-			"`STATUS` has two additional fields: `seconds_left`, which is -1 while unknown, " +
-			"and `write_pause_ms`, the longest time that clients had to wait.\n" +
+			"`STATUS` has additional fields for progress, such as `seconds_left`, which is -1 " +
+			"while unknown. `write_pause_ms` is the longest time that clients had to wait.\n" +
 			"`RATE` limits the bytes per second that each node sends. 0 means no limit.\n" +
 			"`CANCEL` leaves slots that have already moved on their new shard.\n" +
 			"A transfer in progress starts again after `FLUSHALL`, or when the source shard " +
 			"changes its primary.\n" +
-			"`SHARDS` divides the keys evenly among the given number of shards, in both modes.\n" +
+			"`SHARDS` divides the slots evenly among the given number of shards, in both modes.\n" +
 			"`PLACEMENT` either makes one node the primary of all shards, as far as possible, " +
 			"or spreads the primaries evenly over the nodes.",
 		Syntax: "<IMPORT start-slot end-slot [start-slot end-slot ...] | STATUS [ID task-id | ALL] | CANCEL <ID task-id | ALL> | PAUSE <ID task-id | ALL> | RESUME <ID task-id | ALL> | RATE <ID task-id | ALL> bytes-per-second | SHARDS count | PLACEMENT <DENSE | SPARSE>>"}}

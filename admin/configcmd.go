@@ -19,7 +19,7 @@ func (a *Admin) configCommand() *transport.Command {
 	return &transport.Command{
 		Spec: command.Spec{Name: "CONFIG", Arity: -2, Group: "server", Since: "2.0.0", Complexity: "Depends on subcommand.",
 			Summary: "Reads and changes the configuration.",
-			Differs: "In a cluster, `SET` changes a directive on all nodes if clients could " +
+			Differs: "With several nodes, `SET` changes a directive on all nodes if clients could " +
 				"notice a difference between nodes. The [configuration " +
 				"reference](configuration.md) gives the scope of each directive. At the next " +
 				"start, such cluster-wide values take precedence over `redis.conf`.\n" +

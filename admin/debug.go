@@ -24,9 +24,9 @@ func (a *Admin) debugCommand() *transport.Command {
 		Differs: "Only the subcommands listed by `DEBUG HELP` are supported. The others " +
 			"inspect Redis's internal structures.\n" +
 			"`SLEEP` blocks only the connection, because a blocked server would lose its " +
-			"primary role. Inside `MULTI`, it sleeps after the transaction. A primary that " +
-			"Sentinels monitor first hands over its role if the sleep is long enough that they " +
-			"would have considered it down.\n" +
+			"primary role. Inside `MULTI`, it sleeps after the transaction. The primary of a " +
+			"plain server with several nodes first hands over its role if the sleep is longer " +
+			"than the node timeout.\n" +
 			"`OBJECT` has no `lru` fields. `at` is the address of the key's entry in this " +
 			"process, and `ql_compressed` is 0.\n" +
 			"`RELOAD NOSAVE` is rejected in a cluster, where `RELOAD` never writes the RDB " +

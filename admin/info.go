@@ -24,7 +24,8 @@ func (a *Admin) infoCommand() *transport.Command {
 	return &transport.Command{Run: a.info, Spec: command.Spec{Name: "INFO", Arity: -1, Flags: command.Loading | command.Stale,
 		ACL: command.Dangerous, Group: "server", Since: "1.0.0", Complexity: "O(1)", Syntax: "[section [section ...]]",
 		Summary: "Returns information and statistics about the server.",
-		Differs: "The fields for forks, defragmentation and the replication backlog's use are 0, " +
+		Differs: "The fields for the number and duration of forks, defragmentation and the replication " +
+			"backlog's use are 0, " +
 			"as are `used_memory_lua` and `used_memory_vm_*`. `used_memory_scripts` and " +
 			"`used_memory_functions` count only source text. The fields " +
 			"`used_cpu_*_main_thread` are missing.\n" +
@@ -45,7 +46,9 @@ func (a *Admin) infoCommand() *transport.Command {
 			"includes `master_host`, `master_link_status` and related fields. They describe " +
 			"the node's worst link to another primary.\n" +
 			"`master_repl_offset` counts log entries if no Redis-protocol replica is attached " +
-			"and `appendonly` is off. Otherwise, it counts bytes of the replication stream.",
+			"and `appendonly` is off. Otherwise, it counts bytes of the replication stream. " +
+			"Entries are counted only for the first shard in plain mode, and only if the " +
+			"primary has replicas in cluster mode.",
 		Tips: []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}}}
 }
 

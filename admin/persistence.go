@@ -108,8 +108,9 @@ func (a *Admin) shutdownCommand() *transport.Command {
 	return &transport.Command{Run: a.shutdown, Spec: command.Spec{Name: "SHUTDOWN", Arity: -1,
 		Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoMulti | command.AllowBusy,
 		Group: "server", Since: "1.0.0", Complexity: "O(N)", Summary: "Hands over the node's primary roles and stops the server.",
-		Differs: "The node first hands its primary roles over to other nodes. It shuts down " +
-			"even if it cannot write the RDB file, because the data is in the Raft log.",
+		Differs: "The node first hands its primary roles over to other nodes. Unless you specify " +
+			"`SAVE`, it shuts down even if it cannot write the RDB file, because the data is " +
+			"in the Raft log.",
 		Syntax: "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]"}}
 }
 

@@ -62,12 +62,15 @@ func (rp *Replication) replicationCommands() []*transport.Command {
 				"complete. Until then, the server sends a newline every second.\n"+
 				"In a cluster, a node that is not the primary of any shard replies "+
 				"`-NOMASTERLINK`. The replica then keeps its data and retries.\n"+
-				"The stream interleaves all shards for which this node is the primary. A replica "+
-				"must resynchronize when that set of shards changes, when slots move, or when a "+
+				"In plain mode, the stream interleaves all shards, and the node needs a replica of "+
+				"each. In a cluster, it has the shards for which this node is the primary. A "+
+				"replica must resynchronize when that set of shards changes, when slots move, or when "+
+				"a "+
 				"shard is restored from a snapshot. With several shards, it must also "+
 				"resynchronize after commands such as `FLUSHALL` and `FUNCTION LOAD`.\n"+
-				"`PUBLISH` enters the stream immediately, outside the `MULTI` of its transaction, "+
-				"and under whichever database is currently selected.\n"+
+				"In plain mode, a `PUBLISH` that a client sends to this node enters the stream "+
+				"outside the `MULTI` of its transaction. In a cluster, it does not enter the "+
+				"stream.\n"+
 				"Stream commands newer than Redis 7.0 are sent as the equivalent `XACK`, `XCLAIM`, "+
 				"`XDEL` and `XTRIM` commands, without the streams' information about producers.\n"+
 				"The result of `STOREDIST` is sent as `DEL` and `ZADD`, because the replica might "+

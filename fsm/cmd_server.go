@@ -48,7 +48,9 @@ var serverCommands = []*Command{
 		Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of keys with an expiry, plus a constant for every hash slot",
 		Syntax:  "index1 index2",
 		Summary: "Exchanges the contents of two databases.",
-		Differs: "The command invalidates all keys that clients are tracking. It is refused while [leases](leases.md), [captures](changes.md) or [search indexes](search.md) exist.",
+		Differs: "The command invalidates all keys that clients are tracking. It is refused while " +
+			"[leases](leases.md), [captures](changes.md) or [search indexes](search.md) exist. " +
+			"[Regions](regions.md) restrict it too.",
 	}},
 }
 

@@ -38,14 +38,15 @@ func clientCommand() *Command {
 				"as after `FLUSHALL`. A RESP2 client that receives redirected invalidations always " +
 				"gets a null for \"all keys\".\n" +
 				"`MAINT_NOTIFICATIONS`: A client that has enabled notifications receives the " +
-				"address of another node when its own node shuts down.\n" +
+				"address of another node with its next reply when its own node shuts down. This " +
+				"requires a plain server with several nodes.\n" +
 				"`OPERATOR-TERM` fences off an operator program that has been replaced but does " +
 				"not know it yet. Each new operator sends a higher term than its predecessor, on " +
 				"every connection. After the reply, connections with a lower term get `-STALETERM` " +
 				"if they try to change settings, users, nodes or slots, so they cannot change what " +
 				"the new operator reads. Connections that send no term are not checked. Without an " +
-				"argument, the command returns the highest term. The server must have been created " +
-				"with `quorate-initial-nodes`, even if it has only one node.\n" +
+				"argument, the command returns the highest term. A standalone node cannot store a " +
+				"term, so start a single node with `quorate-initial-nodes`.\n" +
 				"`OPERATOR-NODE` applies to connections to `quorate-operator-socket` in cluster " +
 				"mode. After the `OK` reply, another node serves the connection, and also treats " +
 				"it as an operator connection.\n" +

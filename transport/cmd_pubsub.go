@@ -25,9 +25,8 @@ func pubsubCommands() []*Command {
 	return []*Command{
 		{Run: publish, Spec: spec("PUBLISH", 3, publishing, "2.0.0", "Sends a message to the subscribers of a channel.",
 			"O(N+M) where N is the number of subscribers and M the number of all patterns.", "channel message").Differing(
-			"In a cluster, a message is limited to 16 MiB, and at most 64 MiB of " +
-				"messages can be queued for each node. Messages beyond these limits are dropped, " +
-				"and the node logs this.\n" +
+			"In a cluster, a message above 16 MiB is refused. At most 64 MiB of messages can " +
+				"be queued for each node. Further messages are dropped, and the node logs this.\n" +
 				"In plain mode with several nodes, a message above 32 MiB is refused, or above 16 MiB with regions.\n" +
 				"A message published on a replica also reaches the clients of the primary.\n" +
 				"In a script, the reply is 0, because the number of receivers differs between " +
@@ -39,7 +38,8 @@ func pubsubCommands() []*Command {
 		{Run: of(patterns, subscribe), Spec: spec("PSUBSCRIBE", -2, listen, "2.0.0", "Subscribes to all channels that match patterns.",
 			perName, "pattern [pattern ...]")},
 		{Run: of(shardChannels, subscribe), Spec: shard(spec("SSUBSCRIBE", -2, listen, "7.0.0", "Subscribes to shard channels.",
-			perName, "shardchannel [shardchannel ...]"), all).Differing("Shard channels are available only on the primary of their slot.")},
+			perName, "shardchannel [shardchannel ...]"), all).Differing("In cluster mode, shard channels are available on the primary of their slot, and on " +
+			"the replicas that were assigned to it with `CLUSTER REPLICATE`.")},
 		{Run: of(channels, unsubscribe), Spec: spec("UNSUBSCRIBE", -1, listen, "2.0.0", "Unsubscribes from channels.",
 			perName, "[channel [channel ...]]")},
 		{Run: of(patterns, unsubscribe), Spec: spec("PUNSUBSCRIBE", -1, listen, "2.0.0", "Unsubscribes from patterns.",

@@ -24,8 +24,8 @@ func waitCommand() *Command {
 		Tips:    []string{"request_policy:all_shards", "response_policy:agg_min"},
 		Summary: "Waits until the given number of replicas have the connection's last write on stable storage.",
 		Differs: "The command counts the replicas of the shard that executed the " +
-			"connection's last write, and any servers that replicate from this node with " +
-			"`SYNC`."}}
+			"connection's last write, and any servers that replicate from this node with `SYNC`. " +
+			"Witnesses are not counted."}}
 }
 
 // waitReplicas implements WAIT numreplicas timeout.

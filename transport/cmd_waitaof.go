@@ -8,9 +8,8 @@ func waitAOFCommand() *Command {
 		Tips:    []string{"request_policy:all_shards", "response_policy:agg_min"},
 		Summary: "Waits until the connection's last write is on stable storage locally and on the given number of replicas.",
 		Differs: "The command refers to the Raft log, regardless of `appendonly`. An " +
-			"acknowledged write is already on stable storage on a majority, so `WAITAOF 1 N` " +
-			"returns immediately if N does not exceed the number of other nodes in that " +
-			"majority.\n" +
+			"acknowledged write is already on stable storage on a majority, but the command " +
+			"counts a follower only once it has applied the write. Witnesses are not counted.\n" +
 			"Servers that replicate from this node with `SYNC` are counted when the write is " +
 			"in their append-only files.\n" +
 			"The command fails unless `appendfsync` is `always`."}}

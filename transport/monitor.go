@@ -44,10 +44,11 @@ func monitorCommand() *Command {
 	return &Command{Run: monitor, Spec: command.Spec{Name: "MONITOR", Arity: 1,
 		Flags: command.Admin | command.NoScript | command.Loading | command.Stale, Group: "server", Since: "1.0.0",
 		Summary: "Shows every command that the server runs.",
-		Differs: "The output includes the clients of all nodes of a server. Lines from " +
+		Differs: "In plain mode, the output includes the clients of all nodes, except those of nodes " +
+			"that clients see as replicas. Lines from " +
 			"other nodes arrive in batches, so use the timestamps to order them. For a script " +
 			"that runs on another node, only the first megabyte of commands is shown.\n" +
-			"On a replica, the output includes that node's clients and the primary's " +
+			"On such a replica, the output includes that node's clients and the primary's " +
 			"replication stream, but not the commands inside scripts."}}
 }
 

@@ -23,7 +23,8 @@ func transactionCommands() []*Command {
 			"Starts a transaction. Commands are queued until EXEC.", "O(1)").Differing(
 			"Server and connection commands keep their position in the reply of " +
 				"`EXEC`, but take effect after the transaction's data commands. If the transaction " +
-				"writes, `PUBLISH` and `SPUBLISH` take effect at their position.")},
+				"writes, `PUBLISH` and `SPUBLISH` take effect at their position, unless it also " +
+				"changes subscriptions or users, or another region accepts writes.")},
 		// EXEC decides itself whether it must wait for the batch before it.
 		{Run: execTx, Pure: true, Spec: spec("EXEC", 1, flags|command.SkipSlowlog, "1.2.0",
 			"Atomically executes the queued commands of a transaction.", "Depends on commands in the transaction")},

@@ -73,8 +73,10 @@ var keyCommands = []*call.Command{
 			"after a change of primary, and returns every key that existed throughout the " +
 			"iteration.\n" +
 			"In cluster mode, the command covers the slots for which the node is the primary, " +
-			"or will become the primary again (`quorate-spread-leaders-after`). It fails if " +
-			"these slots have no primary. The same applies to `KEYS`, `DBSIZE` and `RANDOMKEY`.",
+			"or will become the primary again (`quorate-spread-leaders-after`). It fails if these " +
+			"slots have no primary. On a replica, it covers the slots of that replica's primary. " +
+			"The same " +
+			"applies to `KEYS`, `DBSIZE` and `RANDOMKEY`.",
 		Tips: []string{"nondeterministic_output", "request_policy:special"},
 	}},
 	{Read: randomkey, Reach: call.SeesAll, Merge: call.MergeFirst, Spec: command.Spec{
