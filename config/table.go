@@ -91,7 +91,8 @@ var table = []directive{
 			"system's `net.core.somaxconn`."},
 	{name: "tcp-keepalive", def: "300",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.TCPKeepAlive }),
-		doc: "The interval between TCP keepalive probes on client connections, in seconds. 0 disables " +
+		doc: "How long a client connection is idle before TCP keepalive probes start, in seconds. " +
+			"Unanswered probes are repeated after a third of that time. 0 disables " +
 			"the probes."},
 	{name: "timeout", def: "0",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.Timeout }),
@@ -102,8 +103,8 @@ var table = []directive{
 			"A node needs one file descriptor per client, one per replica that it hosts, two per " +
 			"other node, one per 32 MiB of the Raft log, and 128 more. " +
 			"If its descriptor limit is too low, the node lowers " +
-			"`maxclients` and logs the change. If it runs short of descriptors, it disconnects idle " +
-			"clients."},
+			"`maxclients` and logs the change. If it runs short of descriptors, it disconnects the " +
+			"least recently active clients."},
 	{name: "databases", def: "16", flags: immutable,
 		value: integer(1, maxInt, func(s *Settings) *int64 { return &s.Databases }),
 		doc: "The number of databases available to `SELECT` in plain mode. Use the same value on all " +
@@ -150,8 +151,9 @@ var table = []directive{
 			"left behind in the old directory."},
 	{name: "logfile", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.LogFile }),
-		doc: "The file to write the server log to. If empty, the server logs to standard output. Fatal " +
-			"errors are also written to standard error."},
+		doc: "The file to write the server log to. If empty, the server logs to standard output. If " +
+			"you set a file, an error that prevents the server from starting is also written to " +
+			"standard error."},
 	{name: "syslog-enabled", def: "no", flags: immutable,
 		value: boolean(func(s *Settings) *bool { return &s.SyslogEnabled }),
 		doc:   "Whether to send the server log to syslog as well."},
@@ -186,7 +188,9 @@ var table = []directive{
 	{name: "cluster-node-timeout", def: "15000",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.ClusterNodeTimeout }),
 		doc: "The time within which an unresponsive node is marked as failed, and the upper bound for " +
-			"replacing an unresponsive primary, in milliseconds. [Failover](failover.md) is normally much faster.\n" +
+			"replacing an unresponsive primary, in milliseconds. [Failover](failover.md) is " +
+			"normally much faster. However low the value, marking a node as failed takes at least " +
+			"two seconds, or six while its connection stays open.\n" +
 			"A value above the default turns fast failover off. It also makes elections slower, starting with the next restart. " +
 			"In plain mode, `down-after-milliseconds` applies instead if Sentinels monitor the nodes."},
 	{name: "cluster-config-file", def: "nodes.conf", flags: immutable,
@@ -199,7 +203,7 @@ var table = []directive{
 	{name: "cluster-require-full-coverage", def: "yes",
 		value: boolean(func(s *Settings) *bool { return &s.ClusterFullCoverage }),
 		doc: "Whether to reject all commands with keys while any slot is unavailable. A cluster whose " +
-			"slots have never been assigned or moved manually keeps serving its available slots " +
+			"slots have never been moved or manually assigned keeps serving its available slots " +
 			"regardless of this setting.",
 		differs: "Commands continue while a shard elects a primary. A slot is unavailable only if it is " +
 			"unassigned or its shard has lost its majority."},
@@ -263,7 +267,8 @@ var table = []directive{
 	{name: "save", def: "3600 1 300 100 60 10000", flags: multi,
 		value: saveValue{},
 		doc: "The save points, as pairs of a time in seconds and a number of changes. The server " +
-			"writes the RDB file when both values of a pair are reached, and at shutdown. If empty, " +
+			"writes the RDB file when both values of a pair are reached, after `FLUSHALL`, and at " +
+			"shutdown. If empty, " +
 			"the file is never written automatically.",
 		differs: "In cluster mode, the file also contains the keys of shards for which the node is only a " +
 			"replica.\n" +
@@ -324,7 +329,9 @@ var table = []directive{
 		doc: "The limits on unread output for each class of client: the class, a hard limit in bytes, " +
 			"a soft limit in bytes, and a time in seconds. A client is disconnected if it exceeds the " +
 			"hard limit, or stays above the soft limit for that time. 0 disables a limit.",
-		differs: "An unauthenticated client is disconnected if it leaves a reply unread for ten seconds. " +
+		differs: "An unauthenticated client is disconnected if it leaves a reply unread for ten " +
+			"seconds, and any other client if it neither reads its pending replies nor sends more " +
+			"commands for five minutes. " +
 			"While other clients are waiting for buffer space, a client is also disconnected if it " +
 			"transfers less than 256 KiB of a large request or reply in ten seconds.\n" +
 			"If the unread output of all clients exceeds both 1 GiB and a quarter of the memory, those with " +

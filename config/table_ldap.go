@@ -43,7 +43,7 @@ var ldapTable = []directive{
 		value: text(func(s *Settings) *string { return &s.LDAP.CACert }),
 		doc: "The CA certificates used to verify the LDAP servers: either PEM text, or the path of a " +
 			"PEM file that exists on every node. If empty, the system's CAs are used. The file is " +
-			"read whenever a `quorate-ldap-*` directive changes."},
+			"read whenever a `quorate-ldap-*` directive other than `quorate-ldap-groups` changes."},
 	{name: "quorate-ldap-bind-dn", def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.LDAP.BindDN }),
 		doc: "The distinguished name (DN) of the service account used for searches. Active Directory " +

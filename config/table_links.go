@@ -67,7 +67,7 @@ var linksTable = []directive{
 		value: integer(0, 65535, func(s *Settings) *int64 { return &s.TLS.Port }),
 		doc:   "The TCP port for TLS clients. 0 disables the listener.",
 		differs: "A client that stalls the handshake is disconnected after one minute, or sooner if the " +
-			"number of pending handshakes reaches half of `maxclients`. Clients that connect with TLS " +
+			"number of pending handshakes reaches 2500 or half of `maxclients`. Clients that connect with TLS " +
 			"are given the TLS ports of other nodes, as in Redis 7.2 and later."},
 	{name: "tls-cluster", def: "no", flags: needsHook,
 		value: boolean(func(s *Settings) *bool { return &s.TLS.Cluster }),
@@ -112,8 +112,8 @@ var linksTable = []directive{
 	{name: "tls-auth-clients-user", def: "off", flags: lineOnly,
 		value: enum(func(s *Settings) *string { return &s.TLS.AuthUser }, "off", "CN"),
 		doc: "Whether a client certificate also logs the client in: `off` or `CN`. With `CN`, the " +
-			"connection starts as the ACL user named by the certificate's common name, if that user " +
-			"exists."},
+			"connection starts as the ACL user named by the certificate's common name, if that " +
+			"user exists and is enabled."},
 	{name: "tls-cert-file", def: `""`, flags: needsHook | alwaysApplied,
 		value: text(func(s *Settings) *string { return &s.TLS.CertFile }),
 		doc: "The server's certificate and its chain, as a PEM file. The file is reloaded when it " +
@@ -156,7 +156,8 @@ var linksTable = []directive{
 	{name: "tls-ciphersuites", def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.TLS.CipherSuites }),
 		doc: "The cipher suites for TLS 1.3, separated by colons. You cannot disable individual " +
-			"suites, so the value must be empty or list all three. Any value is accepted if the " +
+			"suites, so the value must be empty or list all three. Any list of TLS 1.3 suites is " +
+			"accepted if the " +
 			"highest version in `tls-protocols` is `TLSv1.2`."},
 	{name: "tls-prefer-server-ciphers", def: "no", flags: cosmetic,
 		value: boolean(func(s *Settings) *bool { return &s.TLS.PreferServerCiphers }),

@@ -45,12 +45,12 @@ var otherTable = []directive{
 	ignored("cluster-slot-migration-log-max-len", "specific to slot migration in Valkey."),
 	ignored("slot-migration-max-failover-repl-bytes", "specific to slot migration in Valkey."),
 	ignored("active-defrag-cycle-us", "memory is always compacted in the background."),
-	ignored("events-per-io-thread", "connections are always served on all cores."),
-	ignored("io-threads-always-active", "connections are always served on all cores."),
-	ignored("prefetch-batch-max-size", "connections are always served on all cores."),
-	ignored("min-io-threads-avoid-copy-reply", "connections are always served on all cores."),
-	ignored("min-string-size-avoid-copy-reply", "connections are always served on all cores."),
-	ignored("min-string-size-avoid-copy-reply-threaded", "connections are always served on all cores."),
+	ignored("events-per-io-thread", "see `io-threads`."),
+	ignored("io-threads-always-active", "see `io-threads`."),
+	ignored("prefetch-batch-max-size", "see `io-threads`."),
+	ignored("min-io-threads-avoid-copy-reply", "see `io-threads`."),
+	ignored("min-string-size-avoid-copy-reply", "see `io-threads`."),
+	ignored("min-string-size-avoid-copy-reply-threaded", "see `io-threads`."),
 	ignored("max-new-connections-per-cycle", "connections are accepted as they arrive."),
 	ignored("max-new-tls-connections-per-cycle", "connections are accepted as they arrive."),
 	{name: "log-format", def: "legacy", flags: lineOnly | foreign, value: enum(func(s *Settings) *string { return &s.LogFormat }, "legacy", "logfmt", "json"),
@@ -61,7 +61,7 @@ var otherTable = []directive{
 			"the Unix epoch."},
 	ignored("cluster-config-save-behavior", "cluster state is always written to disk before it takes effect."),
 	ignored("hash-seed", "`SCAN` always uses the same order on all nodes."),
-	ignored("tls-auto-reload-interval", "certificate files are reloaded as soon as they change."),
+	ignored("tls-auto-reload-interval", "certificate files are reloaded within seconds of a change."),
 	only("import-mode", "no", "Keeps expired keys while data is imported.", "import data with \"quorate restore\""),
 	{name: "unixsocketgroup", def: `""`, flags: lineOnly | foreign, value: text(func(s *Settings) *string { return &s.UnixSocketGroup }),
 		doc: "The group that owns the `unixsocket` file. If empty, it is the group of the process."},
@@ -90,7 +90,8 @@ var otherTable = []directive{
 			"`rename-command`, `sentinel-user` and `sentinel-pass`.\n" +
 			"A Sentinel listens for nodes on its own port plus 10000, and 1000 higher for each " +
 			"additional server that it monitors. If that port is in use, it chooses another below " +
-			"32768, logs it and keeps using it. Behind a firewall, set `quorate-peer-port`. Its " +
+			"the system's ephemeral port range, logs it and keeps using it. Behind a firewall, set " +
+			"`quorate-peer-port`. Its " +
 			"clients count toward `maxclients`, and there are no client connections from other " +
 			"Sentinels.\n" +
 			"`SENTINEL REMOVE` waits until the server's nodes no longer count this Sentinel's vote. " +

@@ -33,7 +33,8 @@ var ownTable = []directive{
 		value: integer(0, 65535, func(s *Settings) *int64 { return &s.PeerPort }),
 		doc: "The TCP port for connections between nodes. 0 means `cluster-port` if that is set, and " +
 			"otherwise the client port plus 10000. Set it if that port is in use or would exceed " +
-			"65535."},
+			"65535. The difference between this port and the client port must be the same on all " +
+			"nodes in `quorate-initial-nodes`."},
 	{name: "quorate-metrics-port", def: "-1", flags: immutable,
 		value: integer(-1, 65535, func(s *Settings) *int64 { return &s.MetricsPort }),
 		doc: "The TCP port of the HTTP endpoints `/metrics` (for Prometheus), `/health` and `/ready`. " +
@@ -91,11 +92,13 @@ var ownTable = []directive{
 			"`oldest`: use the format of Redis 7.0 while no field has an expiry, and otherwise that " +
 			"of Valkey 9.0.\n" +
 			"`redis-7.0`: always use the format of Redis 7.0. The fields are written without their " +
-			"expiry, so they never expire on the server that reads them.\n" +
-			"`redis-7.4` or `valkey-9.0`: write the expiry in the format of that server.\n" +
+			"expiry, so they never expire on the server that reads them. `DUMP` is an exception: " +
+			"it keeps the expiry, in the format of Valkey 9.0.\n" +
+			"`redis-7.4` or `valkey-9.0`: write the expiry in the format of that server. `DUMP` in " +
+			"a script always uses that of Valkey 9.0.\n" +
 			"With `oldest` and `redis-7.0`, the server log names an affected key.\n" +
-			"A Redis or Valkey replica that identifies its version, as Valkey 8 and Redis 8 do, gets " +
-			"a format that it can read. Other replicas are rejected while any field has an expiry, " +
+			"A replica that runs Redis 8, Valkey 9 or a later version gets a format that it can " +
+			"read. Valkey 8 is rejected while any field has an expiry. So are older replicas, " +
 			"unless you set `redis-7.4` or `valkey-9.0`."},
 	{name: "quorate-replica-modules", def: "none",
 		value: enumSet(func(s *Settings) *string { return &s.ReplicaModules }, "rejson", "bf", "timeseries"),
@@ -103,8 +106,8 @@ var ownTable = []directive{
 			"`rejson`, `bf` and `timeseries`, separated by commas. A change applies from a replica's " +
 			"next synchronization.\n" +
 			"Such replicas are refused while any value exists whose module is not listed. If you list " +
-			"a module that a replica lacks, the replica loses " +
-			"its data."},
+			"a module that a replica lacks, the replica loses its data. `bf` is ignored for Valkey " +
+			"8 and later, whose module uses another encoding."},
 	{name: "quorate-skip-unsupported", def: "no",
 		value: boolean(func(s *Settings) *bool { return &s.SkipUnsupported }),
 		doc: "Whether an import may omit data that Quorate does not support, such as the keys of an " +

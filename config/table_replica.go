@@ -4,14 +4,16 @@ package config
 var replicaTable = []directive{
 	{name: "replica-read-only", aliases: []string{"slave-read-only"}, def: "yes",
 		value: boolean(func(s *Settings) *bool { return &s.ReplicaReadOnly }),
-		doc: "Whether a replica rejects writes from its clients. With `no`, it forwards them to the " +
+		doc: "Whether a replica in plain mode rejects writes from its clients. With `no`, it " +
+			"forwards them to the " +
 			"primary, which handles them like any other write. A node that replicates from a Redis or " +
 			"Valkey server always rejects writes.",
 		differs: "Writes that a replica accepts are applied on the primary. In Redis, they are local to " +
 			"the replica and are eventually lost."},
 	{name: "replica-serve-stale-data", aliases: []string{"slave-serve-stale-data"}, def: "yes",
 		value: boolean(func(s *Settings) *bool { return &s.ReplicaServeStale }),
-		doc: "Whether a replica that has lost its primary serves reads from its local data, which may " +
+		doc: "Whether a replica in plain mode that has lost its primary serves reads from its local " +
+			"data, which may " +
 			"lack the latest writes. With `no`, it replies `MASTERDOWN`.",
 		differs: "A client waits up to one second before the primary is considered down. With `no`, " +
 			"scripts also get `MASTERDOWN`, even if they have the `allow-stale` flag."},

@@ -98,7 +98,7 @@ func (c *crdbCall) settings(create bool) *crdbRequest {
 		return w
 	}
 	field(w.config, "port", "The database's `port` in all clusters. By default, each cluster chooses one", asNumber)
-	field(w.config, "replication", "Run each instance on three machines (`boolean`)", asBool)
+	field(w.config, "replication", "Run each instance on three machines, or two if its cluster has only two (`boolean`)", asBool)
 	field(w.config, "sharding", "Allow more than one shard (`boolean`)", asBool)
 	field(w.config, "shards-count", "The `number` of shards in each instance", asNumber)
 	field(w.config, "oss-sharding", "Accepted for compatibility (`boolean`); keys are always divided by hash slot", asBool)

@@ -30,7 +30,7 @@ func runManager(f *call) action {
 	dir := managerDirFlag(f)
 	address := f.String("address", "", "Listen only on this `address`, if the machine has several")
 	offset := f.Int("port-offset", 0, "Add `NUMBER` to all ports, so that several managers can share an address. Use the same value at every start. With 100, other machines join HOST:9543, and a database with port 12000 listens on 12100 here")
-	memory := f.String("memory", "0", "Limit the memory that databases can reserve on this machine to `SIZE`, such as 4gb. The default, 0, means all of its memory")
+	memory := f.String("memory", "0", "Treat this machine as having `SIZE` of memory, such as 4gb. Databases can reserve 90% of it. The default, 0, means the actual amount")
 	dns := f.String("dns", "", "Run a DNS server at `HOST:PORT`, such as :53, that resolves names like redis-12000.cluster.local to the machines that are up. It listens on each local address where the port is free, so it can run beside systemd-resolved")
 	peer := f.String("peer", "", "Contact the cluster at this `address` of another machine. Needed only if all addresses have changed and no host name resolves to another machine")
 	return func(ctx context.Context, _ []string, _, progress io.Writer) error {

@@ -194,7 +194,7 @@ func databaseBackups(c *call) action {
 func databaseExport(c *call) action {
 	f := newManagerFlags(c)
 	f.addWaitFlag()
-	to := f.String("to", "", "Write the file to `LOCATION`: a path, a URL or @FILE, as for \"quorate backup\"")
+	to := f.String("to", "", "Write the file to `LOCATION`: a path, a URL or @FILE, as for \"quorate backup\". Unless it ends in .rdb, the file is created in it as DATABASE-TIME.rdb")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		c, d, err := f.find(ctx, words[0])
 		if err != nil {

@@ -164,7 +164,7 @@ func (f *managerFlags) answerIf(ctx context.Context, c *remote.Client, ok bool, 
 func managerRole(c *call) action {
 	f := newManagerFlags(c)
 	management := f.String("management", "", "Management permission `level`: none, db_viewer, db_member, cluster_viewer, cluster_member, user_manager or admin")
-	databases := f.texts("database", "Limit the role to this `database` instead of all. Can be repeated")
+	databases := f.texts("database", "Limit a db_viewer or db_member role to this `database` instead of all. Can be repeated")
 	name := f.String("name", "", "Rename it to `NAME`")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		c, err := f.client(ctx, false)

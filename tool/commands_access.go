@@ -17,7 +17,7 @@ const generatedHelp = "Unless you pass --choose, the password is generated and s
 func userCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use: "user", Short: "Manage the cluster's users",
-		Long:    "These users can log in to the managers, and to each database for which one of their roles has an ACL.",
+		Long:    "These users can log in to the managers if one of their roles has a management level other than none, and to each database for which one of their roles has an ACL.",
 		Example: "quorate manager user list",
 	},
 		verb(managerPeople, "", &cobra.Command{Use: "list", Short: "List the users", Example: "quorate manager user list"}),

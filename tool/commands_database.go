@@ -98,7 +98,7 @@ func databaseBackupCommands() []*cobra.Command {
 			Use: "backup DATABASE", Short: "Take a backup now",
 			Long: `By default, the backup goes to the database's backup location, which you set with "change --backup-to".
 
-With --to, a path that ends in .rdb gives a single file, and any other a directory. The system user that runs the local manager can give any path. For other users, the path is relative to "backups" in the manager's directory.`,
+With --to, a path that ends in .rdb gives a single file, and any other a directory. The system user that runs the local manager can give any path if this machine has a replica of the database. With --server, the path is relative to "backups" in the manager's directory.`,
 			Example: "quorate manager database backup db-1\nquorate manager database backup db-1 --to /backups/db-1.rdb",
 		}),
 		leaf(databaseBackups, &cobra.Command{

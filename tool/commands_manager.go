@@ -17,7 +17,7 @@ func managerCommand() *cobra.Command {
 		Use:   "manager",
 		Short: "Run and control the manager, which hosts many databases",
 		Long:  "Without a command, it runs this machine's manager. The managers of several machines form a cluster, which places, monitors and repairs databases. The commands below send requests to a running manager.",
-		Example: `# Run the manager, and let databases reserve up to 8 GB here
+		Example: `# Run the manager, and let databases reserve up to 90% of 8 GB here
 quorate manager --memory 8gb
 
 # In another terminal, create a cluster and a database

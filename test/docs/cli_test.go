@@ -23,7 +23,7 @@ This page describes every command of the ` + "`quorate`" + ` program. It is gene
 - To pass an argument that starts with a dash, put ` + "`--`" + ` before it.
 - In commands that connect to a server, ` + "`-h HOST` names the host, as in `redis-cli`. On its own, `-h`" + ` shows the help.
 - ` + "`quorate cli` and `quorate rladmin`" + ` follow the syntax of the programs that they replace instead.
-- A command that fails exits with status 1 and prints the error to standard error. [quorate lock](#quorate-lock) has further exit statuses.
+- A command that fails exits with status 1 and prints the error to standard error. [quorate lock](#quorate-lock) and [quorate manager status](#quorate-manager-status) have further exit statuses.
 - To set up shell completion, see [quorate completion](#quorate-completion).
 
 `

@@ -45,7 +45,8 @@ const configurationIntro = "# Configuration\n" +
 	"You can change many directives at runtime with `CONFIG SET`, and save the changes to the " +
 	"file with `CONFIG REWRITE`. Each entry shows how `CONFIG SET` applies:\n" +
 	"\n" +
-	"- **all nodes**: in a cluster, the change applies to all nodes at once. See also " +
+	"- **all nodes**: in a cluster or a plain server with several nodes, the change " +
+	"applies to all nodes at once. See also " +
 	"[`quorate-cluster-settings`](#quorate-cluster-settings).\n" +
 	"- **this node**: the change applies only to the node that receives the command.\n" +
 	"- **protected**: the change is allowed only if `enable-protected-configs` permits it.\n" +
