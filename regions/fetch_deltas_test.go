@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -68,4 +69,19 @@ func TestWantedSlots(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestFailedHeartbeatCopiesNoSlot checks that a working stream does not copy slots for the source's
+// own writes, which would show parts of its transactions.
+func TestFailedHeartbeatCopiesNoSlot(t *testing.T) {
+	heartbeats := newHeartbeater(Options{}, nil, nil)
+	writes := stamp.Vector{{Stamp: stamp.Next(1000, 0, eu), Writes: 1}}
+	heartbeats.others[eu] = peerStatus{problem: errAbandoned, metrics: metrics{Writes: writes}}
+	s := &stream{fetcher: &fetcher{state: membershipOf(us), heartbeats: heartbeats}}
+	s.from, s.ask = s.state.Member(eu), func(context.Context, uint16, []byte) ([]byte, error) {
+		return nil, errors.New("the stream looks for slots to copy")
+	}
+	if err := s.checkIndirect(t.Context()); err != nil {
+		t.Error(err)
+	}
 }

@@ -75,14 +75,15 @@ func (f *fetcher) sweep(ctx context.Context) error {
 }
 
 // receivesFrom reports whether an incarnation's deltas arrive directly: it is current, and its
-// region is not known to be unreachable.
-func (f *fetcher) receivesFrom(life stamp.Life) bool {
-	m := f.state.Living(life)
+// region is not known to be unreachable. The stream's own source is reachable even if a heartbeat
+// has failed, because that may have gone to another of its nodes.
+func (s *stream) receivesFrom(life stamp.Life) bool {
+	m := s.state.Living(life)
 	if m == nil {
 		return false
 	}
-	a := f.heartbeats.of(m.ID)
-	return !a.unreachable()
+	a := s.heartbeats.of(m.ID)
+	return m.ID == s.from.ID || !a.unreachable()
 }
 
 var (
