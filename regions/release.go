@@ -3,6 +3,7 @@ package regions
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -38,8 +39,8 @@ const (
 	// lateAfter is the wait after which any shard checks whether the missing parts can still
 	// arrive.
 	lateAfter = 100 * time.Millisecond
-	// starvationTimeout is how long a complete transaction waits behind incomplete ones. Under load
-	// on a few slots, there may always be an incomplete one.
+	// starvationTimeout is how long a complete transaction waits behind ever new incomplete ones.
+	// Under load on a few slots, there may always be an incomplete one.
 	starvationTimeout = 5 * time.Second
 	// maxHold is how long a delta waits for another local shard to receive its part. After that its
 	// slot is copied in full.
@@ -50,6 +51,7 @@ const (
 type releaser struct {
 	*fetcher
 	marks map[stamp.Life]roundMark
+	seen  map[pieces.Bond]uint64 // The number of parts of each transaction at the last untagStuck.
 }
 
 // A roundMark records each shard's round number for one source at a point in time. Shards are
@@ -61,7 +63,7 @@ type roundMark struct {
 
 // release applies buffered deltas as they become ready, until ctx ends.
 func (f *fetcher) release(ctx context.Context) {
-	r := releaser{f, map[stamp.Life]roundMark{}}
+	r := releaser{f, map[stamp.Life]roundMark{}, map[pieces.Bond]uint64{}}
 	for b := backoff(time.Millisecond/2, pollFast); ctx.Err() == nil; {
 		switch held := r.sweep(); {
 		case len(held) == 0:
@@ -207,16 +209,34 @@ func (r releaser) untagStuck(bound []*heldDelta, g *gathered, asked time.Time) {
 			parts[b]++
 		}
 	}
+	// A transaction that has stayed incomplete starves no other, because its shards will untag it.
+	// That is normal for a bundle whose write-backs are delayed by a failover.
+	deltas := withoutTags(g.deltas, func(b pieces.Bond) bool { return r.seen[b] > 0 && parts[b] < b.Parts })
+	clear(r.seen)
+	maps.Copy(r.seen, parts)
 	ready, unfit := map[pieces.Bond]bool{}, map[pieces.Bond]bool{}
-	for _, p := range pieces.Cut(g.deltas, g.has.of) {
+	for _, p := range pieces.Cut(deltas, g.has.of) {
 		for _, b := range p.Bonds {
 			_, flushes := r.bundleOf([]*pieces.Piece{p}) // No bundle will ever include such a delta.
 			ready[b], unfit[b] = true, unfit[b] || flushes != nil
 		}
 	}
 	r.buffer.untag(bound, func(h *heldDelta, b pieces.Bond) bool {
-		return parts[b] < b.Parts || unfit[b] || !ready[b] && time.Since(h.arrived) > starvationTimeout
+		if !ready[b] && h.blocked.IsZero() {
+			h.blocked = time.Now()
+		}
+		return parts[b] < b.Parts || unfit[b] || !ready[b] && time.Since(h.blocked) > starvationTimeout
 	})
+}
+
+// withoutTags returns copies of deltas that lack the tags for which omit returns true.
+func withoutTags(deltas []*pieces.Piece, omit func(pieces.Bond) bool) []*pieces.Piece {
+	copies := make([]*pieces.Piece, len(deltas))
+	for i, p := range deltas {
+		copies[i] = new(*p)
+		copies[i].Bonds = slices.DeleteFunc(slices.Clone(p.Bonds), omit)
+	}
+	return copies
 }
 
 // fetchedUpTo returns a time since which every shard has completed a full round for a source, or

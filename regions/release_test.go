@@ -236,3 +236,48 @@ func TestReleaseWhenNoPartCanArrive(t *testing.T) {
 		s.expect("a=1")
 	})
 }
+
+// finishRounds has both streams catch up with their source n times.
+func (s *secondary) finishRounds(n int) {
+	for range n {
+		for i, stream := range s.streams {
+			_, round := stream.buffer.load(stream.queue)
+			stream.advanceRound(round, &pieces.Answer{Index: 9})
+			s.receive(i)
+		}
+	}
+}
+
+// TestStallIsNotStarvation covers a complete transaction behind one whose other part has already
+// been applied, as after a failover. However long replication has stalled, it must stay whole.
+func TestStallIsNotStarvation(t *testing.T) {
+	withSecondary(t, func(_ *testing.T, s *secondary) {
+		applied, transfer := pieces.Bond{ID: 1, Parts: 2}, pieces.Bond{ID: 2, Parts: 2}
+		s.receive(0, s.set("a", "1", transfer))
+		s.finishRounds(1)
+		time.Sleep(2 * starvationTimeout)
+		s.receive(1, s.set("{b}x", "1", applied), s.set("b", "1", transfer))
+		s.finishRounds(2)
+		s.expect("a= b=")
+		s.finishRounds(2)
+		s.expect("a=1 b=1")
+	})
+}
+
+// TestStarvedTransactionIsReleased covers a chain of transactions whose newest is always incomplete.
+func TestStarvedTransactionIsReleased(t *testing.T) {
+	withSecondary(t, func(_ *testing.T, s *secondary) {
+		tx := pieces.Bond{ID: 1, Parts: 2}
+		s.receive(0, s.set("a", "1", tx))
+		overlap := func(d time.Duration) {
+			for began := time.Now(); time.Since(began) < d; tx.ID++ {
+				s.receive(1, s.set("b", "1", tx, pieces.Bond{ID: tx.ID + 1, Parts: 2}))
+				s.finishRounds(1)
+			}
+		}
+		overlap(starvationTimeout - time.Second)
+		s.expect("a=")
+		overlap(starvationTimeout)
+		s.expect("a=1")
+	})
+}

@@ -53,6 +53,7 @@ type heldDelta struct {
 	life    stamp.Life // The source incarnation.
 	number  uint64
 	arrived time.Time // On the current stream; see waitHistory for earlier ones.
+	blocked time.Time // When the releaser first found it behind an incomplete transaction, or zero.
 	waitHistory
 }
 
