@@ -63,6 +63,7 @@ type roundMark struct {
 
 // release applies buffered deltas as they become ready, until ctx ends.
 func (f *fetcher) release(ctx context.Context) {
+	context.AfterFunc(ctx, f.buffer.close)
 	r := releaser{f, map[stamp.Life]roundMark{}, map[pieces.Bond]uint64{}}
 	for b := backoff(time.Millisecond/2, pollFast); ctx.Err() == nil; {
 		switch held := r.sweep(); {

@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,7 @@ type secondary struct {
 	t       *testing.T
 	shard   *store.Group
 	streams []*stream
+	stop    func()                 // ends the release loop
 	newest  map[uint16]stamp.Stamp // of each slot in the primary region
 }
 
@@ -92,7 +94,9 @@ func withSecondary(t *testing.T, test func(*testing.T, *secondary)) {
 		for _, q := range f.buffer.begin(primaryLife, 2) {
 			s.streams = append(s.streams, &stream{fetcher: f, shared: f.slots, queue: q})
 		}
-		go f.release(t.Context()) // Ends with the test; synctest waits for it.
+		ctx, stop := context.WithCancel(t.Context())
+		s.stop = stop
+		go f.release(ctx) // Ends with the test; synctest waits for it.
 		test(t, s)
 	})
 }
@@ -279,5 +283,20 @@ func TestStarvedTransactionIsReleased(t *testing.T) {
 		s.expect("a=")
 		overlap(starvationTimeout)
 		s.expect("a=1")
+	})
+}
+
+// TestStoppedFetcherReportsNoRounds covers a node that becomes a shard's primary again. Its earlier
+// rounds would tell other shards that no more parts can arrive, before it has fetched any.
+func TestStoppedFetcherReportsNoRounds(t *testing.T) {
+	withSecondary(t, func(t *testing.T, s *secondary) {
+		s.finishRounds(1)
+		s.stop()
+		synctest.Wait()
+		s.streams[0].buffer.end(s.streams[0].queue)
+		g, err := releaser{fetcher: s.streams[0].fetcher}.gather(t.Context(), true)
+		if err != nil || len(g.rounds[0]) > 0 {
+			t.Errorf("rounds: %v, error: %v", g.rounds, err)
+		}
 	})
 }

@@ -26,6 +26,7 @@ type reorderBuffer struct {
 
 	mu      sync.Mutex
 	sources map[stamp.Life]*source
+	closed  bool
 }
 
 // A source holds the queues of the streams from one incarnation of a region, and counts their
@@ -224,9 +225,21 @@ func (r *reorderBuffer) untag(some []*heldDelta, goes func(*heldDelta, pieces.Bo
 	r.publish()
 }
 
+// close withdraws the published snapshot. Otherwise, its rounds would pass for new ones when this
+// node next becomes the shard's primary.
+func (r *reorderBuffer) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.closed = true
+	r.g.View(func(m *fsm.Machine) { fsm.RegionOf(m).Holds(nil) })
+}
+
 // publish gives the state machine a snapshot of the buffer, with which it answers pieces.Held
 // queries. The caller holds mu.
 func (r *reorderBuffer) publish() {
+	if r.closed {
+		return
+	}
 	held := &pieces.Answer{View: r.view, Since: r.since, Rounds: map[stamp.Life]uint64{}}
 	for _, life := range slices.Sorted(maps.Keys(r.sources)) {
 		s := r.sources[life]
