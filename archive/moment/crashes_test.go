@@ -255,3 +255,8 @@ func TestRandomCrashes(t *testing.T) {
 		h.checkMissing()
 	}
 }
+
+// In this history, a base ends with a lost write, and a barrier follows the missing file.
+func TestLostBaseBeforeBarrier(t *testing.T) {
+	newHistory(t, 2052555251519069173, true).checkMissing()
+}

@@ -232,7 +232,7 @@ func (r *replay) apply(rec archive.Record) error {
 type seam struct {
 	applied uint64 // the last write before it
 	gap     *Gap   // the error if the entries were lost
-	exact   bool   // no base hides the start of the term, so its leader had applied that write
+	exact   bool   // the next write must confirm it, as the first write of a leader does
 }
 
 // checkHistory checks that rec continues the replayed entries, the last of which has lastTerm.
@@ -242,13 +242,11 @@ type seam struct {
 // An empty entry is no proof, because it may be a barrier or follow a missing term. If the next
 // write does not match, that causes only a warning, because a diverged leader looks the same.
 func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
-	lacksNoOp := false
 	if rec.Term > lastTerm && r.a.reading != r.source {
 		f, bypassed := r.bypassed(rec.Index, lastTerm)
 		afterBase := r.from != nil && rec.Index == r.from.Index+1 // The base may contain the no-op.
-		lacksNoOp = len(rec.Data) > 0 && (bypassed || !afterBase)
 		if bypassed || len(rec.Data) > 0 {
-			r.seam = &seam{r.machine.Index(), r.a.gap(r.g, cmp.Or(f.Index, rec.Index-1), rec.Index-1, 0), !afterBase}
+			r.seam = &seam{r.machine.Index(), r.a.gap(r.g, cmp.Or(f.Index, rec.Index-1), rec.Index-1, 0), bypassed || !afterBase}
 		} else {
 			r.joined = rec.Index - 1
 		}
@@ -261,15 +259,15 @@ func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
 	if err != nil {
 		return fmt.Errorf("shard %d: entry %d: %w", r.g.id, rec.Index, err)
 	}
-	firstWrite := r.seam != nil && r.machine.Index() == r.seam.applied
+	continues := h.Applied == r.machine.Index() && h.Chain == r.machine.Chain()
 	switch chain, known := r.machine.ChainAfter(h.Applied); {
 	case r.seam == nil:
-		if h.Applied != r.machine.Index() || h.Chain != r.machine.Chain() {
+		if !continues {
 			r.a.warnUnconfirmed(r.g, r.joined)
 		}
-	case known && chain == h.Chain && h.Applied >= r.seam.applied:
+	case continues, known && chain == h.Chain && h.Applied >= r.seam.applied:
 		r.seam = nil
-	case lacksNoOp, r.seam.exact && firstWrite && h.Applied != r.seam.applied, known && chain != h.Chain && r.baseVerified:
+	case r.seam.exact, known && chain != h.Chain && r.baseVerified:
 		return r.seam.gap
 	}
 	r.joined = 0
