@@ -290,11 +290,11 @@ func TestTargetInMissingFirstFile(t *testing.T) {
 	}
 }
 
-// warns restores the latest state, and reports whether that warned of lost writes.
-func warns(t *testing.T, files memory) bool {
+// warns restores the state at a time, and reports whether that warned of lost writes.
+func warns(t *testing.T, files memory, at int64) bool {
 	a, progress := open(t, files), &doubts{Progress: quiet{t}}
 	a.o.Progress = progress
-	m, err := a.Find(t.Context(), Wish{})
+	m, err := a.Find(t.Context(), Wish{At: at})
 	if err == nil {
 		_, err = lists(a, m)
 	}
@@ -313,7 +313,7 @@ func TestEmptyEntryAfterUnlabelledGap(t *testing.T) {
 		putLog(t, files, 1, 1, old)
 		write := archive.Record{Index: 92, Term: 2, Data: now[len(now)-2].Data}
 		putLog(t, files, 1, 2, []archive.Record{{Index: 91, Term: 2}, write, {At: crashed + 1015, Index: 92}})
-		if !warns(t, files) {
+		if !warns(t, files, 0) {
 			t.Errorf("%d: lost writes were restored without a warning", last)
 		}
 	}
@@ -325,8 +325,28 @@ func TestLabelOfUnfinishedUpload(t *testing.T) {
 	unfinished := archive.File{Kind: archive.Log, Group: 1, Index: 1, Node: "a", Term: 2}
 	files := memory{archive.LabelPrefix + unfinished.Name(): nil}
 	putLog(t, files, 1, 1, old)
+	old = withoutPointsBelow(old, 81) // The successor has restarted.
 	putLog(t, files, 1, 3, append(old, []archive.Record{{Index: 81, Term: 2}, {Index: 82, Term: 3}, {At: crashed + 1000, Index: 82}}...))
-	if warns(t, files) {
+	if warns(t, files, 0) || warns(t, files, crashed+500) {
 		t.Error("a complete archive caused a warning")
+	}
+}
+
+// The file after the missing one starts with a no-op, as it does in a complete archive.
+func TestTargetInMissingTerm(t *testing.T) {
+	old, _ := logUpTo(t, 100, 100)
+	now, _ := logUpTo(t, 80, 90)
+	for _, deleted := range []bool{false, true} {
+		files := memory{}
+		putLog(t, files, 1, 1, old)
+		name := putLog(t, files, 1, 2, now[160:])
+		putLog(t, files, 1, 3, []archive.Record{{Index: 91, Term: 3}, {At: crashed + 2000, Index: 91}})
+		if files[name] = files[name][:40]; deleted {
+			delete(files, name)
+			files[archive.LabelPrefix+name] = nil
+		}
+		if !warns(t, files, crashed+1005) {
+			t.Errorf("deleted %v: lost writes were restored without a warning", deleted)
+		}
 	}
 }

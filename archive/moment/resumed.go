@@ -160,15 +160,24 @@ func (a *Archive) warnOfUnknownStart(ctx context.Context, g *group, when int64) 
 	if err != nil || !found || last.at >= when {
 		return err
 	}
-	term, next := s.term, g.writers[i-1]
+	term := s.term
 	for _, run := range g.fileOf(last).terms { // A deposed leader may have archived the no-op.
 		term = max(term, run.term)
 	}
-	usable := slices.IndexFunc(next, func(f *file) bool { return a.excluded[f.name] == nil })
-	if usable < 0 {
+	var next *file // the first usable file of a later leader
+	for _, files := range g.writers[:i] {
+		if n := slices.IndexFunc(files, func(f *file) bool { return a.excluded[f.name] == nil }); n >= 0 {
+			next = files[n]
+		}
+	}
+	if next == nil {
 		return nil
 	}
-	_, err = a.records(ctx, next[usable], func(r archive.Record) error {
+	if _, bypassed := a.bypassed(term, next); bypassed {
+		a.warnUnconfirmed(g, last.index)
+		return nil
+	}
+	_, err = a.records(ctx, next, func(r archive.Record) error {
 		if r.At != 0 {
 			return nil
 		}

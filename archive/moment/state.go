@@ -243,7 +243,7 @@ type seam struct {
 // write does not match, that causes only a warning, because a diverged leader looks the same.
 func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
 	if rec.Term > lastTerm && r.a.reading != r.source {
-		f, bypassed := r.bypassed(rec.Index, lastTerm)
+		f, bypassed := r.a.bypassed(lastTerm, r.a.reading)
 		afterBase := r.from != nil && rec.Index == r.from.Index+1 // The base may contain the no-op.
 		if bypassed || len(rec.Data) > 0 {
 			r.seam = &seam{r.machine.Index(), r.a.gap(r.g, cmp.Or(f.Index, rec.Index-1), rec.Index-1, 0), bypassed || !afterBase}
@@ -274,12 +274,12 @@ func (r *replay) checkHistory(rec archive.Record, lastTerm uint64) error {
 	return nil
 }
 
-// bypassed returns an unusable or missing log file for which a file of the term older has supplied
-// the entries before index. If the next entry does not fit them, the server had lost these entries.
-func (r *replay) bypassed(index, older uint64) (archive.File, bool) {
-	for _, name := range slices.Concat(slices.Sorted(maps.Keys(r.a.excluded)), r.a.orphans) {
+// bypassed returns an unusable or missing log file that follows the term older and starts before
+// next. It may have replaced entries of that term, which next cannot show.
+func (a *Archive) bypassed(older uint64, next *file) (archive.File, bool) {
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(a.excluded)), a.orphans) {
 		f, ok := archive.ParseName(name)
-		if ok && f.Kind == archive.Log && f.Group == r.g.id && f.Index < index && older < f.Term && f.Term <= r.a.reading.Term {
+		if ok && f.Kind == archive.Log && f.Group == next.Group && f.Index < next.Index && older < f.Term && f.Term <= next.Term {
 			return f, true
 		}
 	}
