@@ -285,11 +285,14 @@ func (a *Archive) scanAround(ctx context.Context, m *Moment, ms int64) (steps ma
 func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, known restorePoint, from map[uint32]uint64, steps map[uint32][]Step) error {
 	for {
 		cut, seen, later := known.index, known.at, false
+		writer := uint64(endless) // the term of the file with the first restore point after m.At
 		var found []Step
 		err := a.walk(ctx, g, from[g.id]+1, m.terms[g.id], func(r archive.Record) error {
 			if r.At != 0 {
-				if later = later || r.At > m.At; r.At <= m.At {
+				if r.At <= m.At {
 					cut, seen = max(cut, r.Index), max(seen, r.At)
+				} else if !later {
+					later, writer = true, a.reading.Term
 				}
 				if r.At > m.At+ms {
 					return errStopWalk
@@ -299,12 +302,15 @@ func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, 
 			// Between two restore points, only the entry's own timestamp is available. An entry
 			// with exactly the requested millisecond is excluded, because it may be some
 			// microseconds too late.
-			if !later && r.Index == cut+1 {
+			//
+			// A later restore point does not exclude entries of an earlier term, because its writer
+			// may have been a lagging follower. It does if their timestamps show a slow clock.
+			if r.Term < writer && r.Index == cut+1 {
 				if len(r.Data) == 0 {
 					cut++
 				} else if h, _, err := fsm.ParseHeader(r.Data); err != nil {
 					return err
-				} else if h.Time < m.At {
+				} else if h.Time < m.At && (!later || h.Time >= seen) {
 					cut++
 				}
 			}
