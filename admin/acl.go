@@ -36,17 +36,18 @@ func (ac *ACLCommands) aclCommand() *transport.Command {
 			Differs: "With several nodes, `SETUSER`, `DELUSER` and `LOAD` change the users on all " +
 				"nodes, and reply when all reachable nodes have applied the change. If the slot " +
 				"map has no majority, nothing changes.\n" +
-				"`LIST`, `GETUSER`: Individual commands are sorted by name. Inside a selector, " +
+				"`LIST`, `GETUSER`: Individual commands are sorted by name. In a selector of `LIST`, " +
 				"patterns that contain quotes or parentheses are quoted.\n" +
-				"`LOAD` closes only the connections of users that it removes. Errors in the file " +
+				"With several nodes, `LOAD` closes only the connections of users that it removes. " +
+				"Errors in the file " +
 				"are worded differently than in Redis.\n" +
 				"`LOG` includes the denials of all nodes of a plain server. It records up to 1 KiB " +
 				"of a key or channel name. For a transaction, denials of data commands are " +
 				"recorded first.\n" +
 				"`SETUSER` supports the rules `db=0,1`, `alldbs` and `resetdbs` of Valkey 9.1. " +
 				"`GETUSER` includes the field `databases` only if some databases are denied.\n" +
-				"`SETUSER` rejects a rule that contains a zero byte, whereas Redis truncates the " +
-				"rule there.\n" +
+				"`SETUSER` rejects a flag or command name that contains a zero byte, whereas Redis " +
+				"truncates it there.\n" +
 				"When the default user first gets a password, that user's connections to the other " +
 				"nodes are closed."},
 		Sub: []*transport.Command{

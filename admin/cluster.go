@@ -84,7 +84,8 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 				"`RESET` gives the node a new ID even with `SOFT`, because the old ID has voted in " +
 				"elections.\n" +
 				"`SETSLOT MIGRATING` and `IMPORTING` only mark a slot. The first `MIGRATE` of one " +
-				"of its keys, or `SETSLOT NODE` on the target, moves the whole slot, so clients " +
+				"of its keys without `COPY`, or `SETSLOT NODE` on the target, " +
+				"moves the whole slot, so clients " +
 				"never get `-ASK`. `SETSLOT NODE` replies when the target has the slot and its keys. " +
 				"For " +
 				"consecutive slots, as redis-cli moves them, it replies up to a second earlier, " +

@@ -29,7 +29,7 @@ func (cc *ClusterCommands) clusterMigration() *transport.Command {
 			"there.\n" +
 			"`STATUS` has additional fields for progress, such as `seconds_left`, which is -1 " +
 			"while unknown. `write_pause_ms` is the longest time that clients had to wait.\n" +
-			"`RATE` limits the bytes per second that each node sends. 0 means no limit.\n" +
+			"`RATE` limits the bytes per second that each source shard sends. 0 means no limit.\n" +
 			"`CANCEL` leaves slots that have already moved on their new shard.\n" +
 			"A transfer in progress starts again after `FLUSHALL`, or when the source shard " +
 			"changes its primary.\n" +

@@ -21,7 +21,7 @@ func (a *Admin) debugCommand() *transport.Command {
 	return &transport.Command{Run: a.debug, Spec: command.Spec{Name: "DEBUG", Internal: true, Arity: -2,
 		Flags: command.Admin | command.NoScript | command.Loading | command.Stale,
 		Group: "server", Since: "1.0.0", Complexity: "Depends on subcommand.", Summary: "Provides debugging subcommands.",
-		Differs: "Only the subcommands listed by `DEBUG HELP` are supported. The others " +
+		Differs: "Only the subcommands listed by `DEBUG HELP` are supported. Most others " +
 			"inspect Redis's internal structures.\n" +
 			"`SLEEP` blocks only the connection, because a blocked server would lose its " +
 			"primary role. Inside `MULTI`, it sleeps after the transaction. The primary of a " +

@@ -34,9 +34,10 @@ func (a *Admin) infoCommand() *transport.Command {
 			"`INFO metrics` returns the contents of `/metrics` in the Prometheus text format. " +
 			"`INFO search` describes the [search indexes](search.md#monitoring), and is part of `INFO everything`. " +
 			"`INFO totals` returns values that are cheap enough to poll every second.\n" +
-			"`rdb_last_load_keys_loaded` is the number of keys that a plain node had after " +
+			"`rdb_last_load_keys_loaded` is the number of keys that a standalone node had after " +
 			"loading its own snapshot and log, and `rdb_last_load_keys_expired` is the number " +
-			"that had expired. Both are 0 in a cluster.\n" +
+			"that had expired. Both are 0 in a cluster, and after the restart of a node of a " +
+			"plain server with several nodes.\n" +
 			"`loading_total_bytes` includes the log as well as the file.\n" +
 			"`current_cow_size` is the amount of data that had to be copied because it was " +
 			"about to change.\n" +

@@ -58,10 +58,12 @@ func (rp *Replication) replicationCommands() []*transport.Command {
 			"6.2.16, 7.0.15, 7.2.6, 7.4.1 and 8.0.6, and with Valkey 8.0.1 and 9.1.2."),
 		differing(slaveOf, "The notes on `REPLICAOF` also apply here."),
 		differing(cmd("PSYNC", -3, flags|command.NoAsyncLoading|command.NoMulti, "2.8.0", "", "replicationid offset", "Sends the data set to a replica, followed by the replication stream.", transport.PSync),
-			"The reply is always `+FULLRESYNC`, and is sent when the RDB file is "+
+			"A successful reply is always `+FULLRESYNC`, and is sent when the RDB file is "+
 				"complete. Until then, the server sends a newline every second.\n"+
 				"In a cluster, a node that is not the primary of any shard replies "+
-				"`-NOMASTERLINK`. The replica then keeps its data and retries.\n"+
+				"`-NOMASTERLINK`. So does any node with data that the replica "+
+				"[cannot receive](install.md#what-a-redis-replica-can-receive). "+
+				"The replica then keeps its data and retries.\n"+
 				"In plain mode, the stream interleaves all shards, and the node needs a replica of "+
 				"each. In a cluster, it has the shards for which this node is the primary. A "+
 				"replica must resynchronize when that set of shards changes, when slots move, or when "+

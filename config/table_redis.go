@@ -19,7 +19,7 @@ var redisTable = []directive{
 	{name: "active-defrag-threshold-upper", def: "100", flags: cosmetic, value: inertInt("active-defrag-threshold-upper", 0, 1000), doc: noDefrag},
 	{name: "active-expire-effort", def: "1", flags: cosmetic, value: inertInt("active-expire-effort", 1, 10),
 		doc: "No effect: the primary deletes keys when they expire."},
-	{name: "aof-disable-auto-gc", def: "no", flags: cosmetic, value: inertBool("aof-disable-auto-gc"), doc: "No effect: the Raft log is truncated after snapshots."},
+	{name: "aof-disable-auto-gc", def: "no", flags: cosmetic, value: inertBool("aof-disable-auto-gc"), doc: "No effect: outdated append-only files are always deleted after a rewrite."},
 	{name: "server_cpulist", others: []string{"server-cpulist"}, def: `""`, flags: immutable | cosmetic, value: inertText("server_cpulist"), doc: noPinning},
 	{name: "bio_cpulist", others: []string{"bio-cpulist"}, def: `""`, flags: immutable | cosmetic, value: inertText("bio_cpulist"), doc: noPinning},
 	{name: "aof_rewrite_cpulist", others: []string{"aof-rewrite-cpulist"}, def: `""`, flags: immutable | cosmetic, value: inertText("aof_rewrite_cpulist"), doc: noPinning},

@@ -26,7 +26,8 @@ var dumpCommands = []*Command{
 		Syntax:  "key",
 		Summary: "Returns the value of a key, serialized for RESTORE.",
 		Differs: "The payload differs from Redis's for compressed values, and for lists " +
-			"with elements larger than 8 KiB. Both servers can read both forms.\n" +
+			"with elements larger than 8 KiB. The order of a set's or hash's elements can " +
+			"differ too. Both servers can read both forms.\n" +
 			"In a script, `DUMP` always compresses, regardless of `rdbcompression`, because " +
 			"all replicas must get the same result.",
 		Tips: []string{"nondeterministic_output"},

@@ -39,7 +39,8 @@ func clientCommand() *Command {
 				"gets a null for \"all keys\".\n" +
 				"`MAINT_NOTIFICATIONS`: A client that has enabled notifications receives the " +
 				"address of another node with its next reply when its own node shuts down. This " +
-				"requires a plain server with several nodes.\n" +
+				"requires a plain server with several nodes. The address is null if it is IPv6, or " +
+				"if `MOVING-ENDPOINT-TYPE` is `none`, the default.\n" +
 				"`OPERATOR-TERM` fences off an operator program that has been replaced but does " +
 				"not know it yet. Each new operator sends a higher term than its predecessor, on " +
 				"every connection. After the reply, connections with a lower term get `-STALETERM` " +

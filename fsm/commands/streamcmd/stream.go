@@ -21,7 +21,7 @@ var streamCommands = []*call.Command{
 		Differs: "If the sequence numbers for an ID of the form `ms-*` are exhausted, the " +
 			"error always says \"equal or smaller\". In Redis, the text depends on a stale " +
 			"`errno`.\n" +
-			"A stream remembers at most one million idempotent IDs. They are not included in " +
+			"A stream remembers at most 1,048,576 idempotent IDs. They are not included in " +
 			"`DUMP` payloads. RDB files and backups have them in a field that only Quorate reads.",
 		Tips: []string{"nondeterministic_output"},
 	}},

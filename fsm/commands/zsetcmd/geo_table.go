@@ -20,8 +20,8 @@ var geoCommands = []*call.Command{
 		Group: "geo", Since: "3.2.0", Complexity: "O(1)",
 		Syntax:  "key member1 member2 [M | KM | FT | MI]",
 		Summary: "Returns the distance between two members.",
-		Differs: "Distances are correctly rounded, so they can differ in the last bit from " +
-			"those that Redis computes with the C library.",
+		Differs: "Quorate uses its own trigonometric functions, so distances can differ in the " +
+			"last bits from those that Redis computes with the C library.",
 	}},
 	{Read: geohash, Seeks: true, Spec: command.Spec{
 		Name: "GEOHASH", Arity: -2, Flags: command.ReadOnly, ACL: command.Geo,
