@@ -1,9 +1,6 @@
 package config
 
-import (
-	"os"
-	"strings"
-)
+import "strings"
 
 // This file connects the configuration to facts that are known only at run time: the line that set
 // a directive, for log messages; the data directory that the server chose at startup (its "place");
@@ -13,7 +10,7 @@ import (
 // 0 if the file itself doesn't decide its value. An unknown name panics.
 func (c *Config) LineOf(name string) int {
 	d := mustFind(name)
-	content, err := os.ReadFile(c.path)
+	content, err := reread(c.path)
 	if err != nil {
 		return 0
 	}

@@ -48,7 +48,7 @@ func (c *Config) rewriteLocked() error {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target // keep the link, replace what it points to
 	}
-	content, err := os.ReadFile(path)
+	content, err := reread(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // somebody removed it: write a new one
 	case err != nil:
@@ -72,6 +72,15 @@ func (c *Config) rewriteLocked() error {
 		return err
 	}
 	return replaceFile(path, []byte(text), mode)
+}
+
+// reread reads the configuration file again. It refuses pipes and devices, which could block and
+// must not be replaced.
+func reread(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() && !info.IsDir() {
+		return nil, errors.New("not a regular file")
+	}
+	return os.ReadFile(path)
 }
 
 // rewriteText returns content changed so that it gives the current values.
