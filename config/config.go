@@ -57,6 +57,8 @@ type Options struct {
 	// Isolated: something else decides who reaches the server, so protected-mode is off where nothing says otherwise, as long as
 	// there is no password: with one it lets all clients try it, and keeps the pages for machines to users.
 	Isolated bool
+
+	files textReader // nil: use ReadText
 }
 
 type hook struct {

@@ -17,14 +17,21 @@ var (
 	errIncludeDepth = errors.New("Too many nested include files")
 )
 
+// textReader replaces ReadText for configuration files.
+type textReader interface {
+	ReadText(path string) (string, error)
+}
+
 // Load builds the configuration: defaults, then the file and what it includes,
 // then stdin if the command line has "-", then the options. The last one to set
 // a directive wins. Errors are a *LoadError, or plain when a file can't be read.
+// If stdin has a method like [ReadText], files are read through it.
 func Load(in Invocation, stdin io.Reader, options Options) (*Config, error) {
 	for _, name := range options.Supported {
 		mustFind(name)
 	}
 	options.Supported = slices.Clone(options.Supported)
+	options.files, _ = stdin.(textReader)
 	defaults, err := defaultSettings()
 	if err != nil {
 		return nil, err
@@ -35,7 +42,7 @@ func Load(in Invocation, stdin io.Reader, options Options) (*Config, error) {
 	c := &Config{options: options, path: in.File, defaults: defaults}
 	var content strings.Builder
 	if in.File != "" {
-		text, err := readFile(in.File)
+		text, err := options.readFile(in.File)
 		if err != nil {
 			return nil, err
 		}
@@ -78,8 +85,12 @@ func appendBlock(b *strings.Builder, text string) {
 	b.WriteString(text)
 }
 
-func readFile(path string) (string, error) {
-	text, err := ReadText(path)
+func (o *Options) readFile(path string) (string, error) {
+	read := ReadText
+	if o.files != nil {
+		read = o.files.ReadText
+	}
+	text, err := read(path)
 	if err != nil {
 		return "", fileError{fmt.Errorf("Fatal error, can't open config file '%s': %w", clipFront(path, 400), err)}
 	}
@@ -212,7 +223,7 @@ func (l *loader) include(pattern string, depth int) error {
 		}
 	}
 	for _, path := range paths {
-		content, err := readFile(path)
+		content, err := l.options.readFile(path)
 		if err != nil {
 			return err
 		}

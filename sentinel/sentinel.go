@@ -24,7 +24,7 @@ import (
 
 // Run runs a Sentinel until ctx is done. stop must cancel ctx; SHUTDOWN calls it.
 func Run(ctx context.Context, stop func(), in config.Invocation, stdin io.Reader) error {
-	cfg, err := config.Load(in, stdin, config.Options{Version: version.Number, Check: admin.CheckLines(), Sentinel: true})
+	cfg, err := process.LoadConfig(in, stdin, config.Options{Version: version.Number, Check: admin.CheckLines(), Sentinel: true})
 	if err != nil {
 		return err
 	}

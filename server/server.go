@@ -40,7 +40,7 @@ const isolated = "QUORATE_ISOLATED"
 // Run runs a server until ctx is done, and returns after it has handed over its leadership and shut
 // down. stop must cancel ctx; SHUTDOWN calls it.
 func Run(ctx context.Context, stop func(), in config.Invocation, stdin io.Reader) error {
-	cfg, err := config.Load(in, stdin, config.Options{Version: version.Number, Check: admin.CheckLines(), Isolated: os.Getenv(isolated) != ""})
+	cfg, err := process.LoadConfig(in, stdin, config.Options{Version: version.Number, Check: admin.CheckLines(), Isolated: os.Getenv(isolated) != ""})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"encoding/gob"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,7 +20,7 @@ const daemonMark = "QUORATE_DAEMON"
 func isDaemon() bool { return os.Getenv(daemonMark) != "" }
 
 // daemonize starts this program again in a session of its own and returns: a Go
-// process can't fork.
+// process can't fork. The configuration must come from LoadConfig.
 func daemonize(s *config.Settings) error {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -31,11 +32,20 @@ func daemonize(s *config.Settings) error {
 		return err
 	}
 	cmd := exec.Command(path, os.Args[1:]...)
-	cmd.Env = append(os.Environ(), daemonMark+"=1")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = null, null, null
+	cmd.Env = append(os.Environ(), daemonMark+"=1", inputMark+"=1")
+	cmd.Stdout, cmd.Stderr = null, null
+	// A pipe keeps passwords out of the arguments, the environment and the file system.
+	pipe, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	defer pipe.Close()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start in the background: %w", err)
+	}
+	if err := gob.NewEncoder(pipe).Encode(loadedInput.Load()); err != nil {
+		return fmt.Errorf("pass the configuration to the background process: %w", err)
 	}
 	return cmd.Process.Release()
 }

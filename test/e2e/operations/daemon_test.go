@@ -85,3 +85,59 @@ func isZombie(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && strings.Contains(string(stat), ") Z ")
 }
+
+// TestDaemonInput checks that a daemon keeps the directives that can be read only once.
+func TestDaemonInput(t *testing.T) {
+	t.Parallel()
+	binary, err := harness.Quorate{}.Binary()
+	if err != nil {
+		t.Skip(err)
+	}
+	for name, script := range map[string]string{
+		"dash":          `cat conf | "$0" "$@" -`,
+		"piped":         `cat conf | "$0" /dev/stdin "$@"`,
+		"redirected":    `"$0" /dev/stdin "$@" <conf`,
+		"substitution":  `"$0" <(cat conf) "$@"`,
+		"include":       `"$0" "$@" --include <(cat conf)`,
+		"FIFO":          `mkfifo fifo; cat conf >fifo & "$0" fifo "$@"`,
+		"included FIFO": `mkfifo fifo; echo include fifo >outer; cat conf >fifo & "$0" outer "$@"`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			ports, err := harness.FreePorts(1, 0)
+			e2e.Must(t, err)
+			dir := t.TempDir()
+			// The text exceeds a pipe's buffer. The warning about everysec rereads the file.
+			text := strings.Repeat("# comment\n", 20000) + "appendfsync everysec\nrequirepass secret\xff\n"
+			e2e.Must(t, os.WriteFile(filepath.Join(dir, "conf"), []byte(text), 0o600))
+			cmd := exec.Command("bash", "-c", script, binary, "--port", strconv.Itoa(ports[0]),
+				"--daemonize", "yes", "--pidfile", "pid", "--logfile", "log")
+			cmd.Dir = dir
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Fatalf("%v, %q", err, out)
+			}
+			var pid int
+			e2e.Eventually(t, "the pidfile is written", func() error {
+				written, err := os.ReadFile(filepath.Join(dir, "pid"))
+				if err == nil {
+					pid, err = strconv.Atoi(strings.TrimSpace(string(written)))
+				}
+				return err
+			})
+			defer e2e.Eventually(t, "the daemon ends", func() error {
+				if err := syscall.Kill(pid, syscall.SIGKILL); err == nil && !isZombie(pid) {
+					return fmt.Errorf("process %d runs", pid)
+				}
+				return nil
+			})
+			e2e.Eventually(t, "it is ready", func() error {
+				log, err := os.ReadFile(filepath.Join(dir, "log"))
+				if err == nil && !strings.Contains(string(log), "Ready to accept connections") {
+					err = fmt.Errorf("log:\n%s", log)
+				}
+				return err
+			})
+			_, err = e2e.Ask(harness.Addr(ports[0]), "AUTH", "secret\xff")
+			e2e.Must(t, err)
+		})
+	}
+}
