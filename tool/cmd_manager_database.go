@@ -47,7 +47,7 @@ func databaseFlags(f *call) map[string]any {
 	number("shards", "shards_count", "Divide the keys among this `number` of shards, each with its own primary")
 	text("placement", "shards_placement", "Placement `policy` for primaries: sparse (on all of the database's machines) or dense (on one)")
 	text("eviction", "eviction_policy", "Eviction `policy` at the memory limit, such as allkeys-lru")
-	text("persistence", "data_persistence", "Persistence `mode`: aof syncs every write, snapshot syncs every second, and disabled never syncs. If the database already syncs every second, aof keeps that unless you add --set aof_policy=appendfsync-always")
+	text("persistence", "data_persistence", "Persistence `mode`: aof syncs every write, snapshot syncs every second, and disabled never syncs")
 	text("region", "region", "Make the database a region with this `name`, such as eu")
 	readInto(f, "tls-cert-file", "Present the certificate in `FILE` to TLS clients. An empty file selects each machine's own certificate", func(v string) { fields["tls_certificate"] = v })
 	readInto(f, "tls-key-file", "Read the certificate's unencrypted private key from `FILE`", func(v string) { fields["tls_key"] = v })

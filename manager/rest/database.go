@@ -169,7 +169,7 @@ func readWanted(body []byte, w *state.Wanted) error {
 	if err := d.region(); err != nil {
 		return err
 	}
-	d.applyPersistence()
+	d.applyPersistence(w)
 	if err := checkDerived(all, w, &d.Wanted); err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func readWanted(body []byte, w *state.Wanted) error {
 }
 
 // applyPersistence translates data_persistence and aof_policy to appendfsync and save rules.
-func (w *draft) applyPersistence() {
+func (w *draft) applyPersistence(before *state.Wanted) {
 	switch w.policy {
 	case "":
 	case "appendfsync-always":
@@ -191,7 +191,9 @@ func (w *draft) applyPersistence() {
 	case "disabled":
 		w.Sync, w.Save = "no", nil
 	case "aof":
-		if w.Save = nil; w.Sync == "no" {
+		// A database that already uses aof keeps its policy. One implied by another mode is dropped.
+		switched := before.Sync == "no" || len(before.Save) > 0
+		if w.Save = nil; switched && w.policy == "" {
 			w.Sync = "always"
 		}
 	case "snapshot":

@@ -193,3 +193,26 @@ func TestDurability(t *testing.T) {
 		}
 	}
 }
+
+// TestAOFSync checks that switching to aof syncs every write, unless aof_policy selects otherwise.
+func TestAOFSync(t *testing.T) {
+	const aof, snapshot = `{"data_persistence":"aof"}`, `{"data_persistence":"snapshot"}`
+	const everySecond = `{"data_persistence":"aof","aof_policy":"appendfsync-every-sec"}`
+	for _, c := range []struct{ first, second, want string }{
+		{snapshot, aof, "always"},
+		{snapshot, `{"data_persistence":"aof","snapshot_policy":[]}`, "always"},
+		{`{"data_persistence":"disabled"}`, aof, "always"},
+		{snapshot, everySecond, "everysec"},
+		{everySecond, aof, "everysec"},
+	} {
+		w := defaults()
+		for _, body := range []string{c.first, c.second} {
+			if err := readWanted([]byte(body), &w); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if w.Sync != c.want {
+			t.Errorf("%s, then %s: got %s, want %s", c.first, c.second, w.Sync, c.want)
+		}
+	}
+}
