@@ -122,6 +122,10 @@ func Next(err error) string {
 	if !errors.As(err, &r) {
 		return ""
 	}
+	// The API uses the same code for a port that is in use.
+	if r.Code == "port_unavailable" && strings.Contains(r.Text, "cannot be changed") {
+		return "omit --port, or create a new database on that port"
+	}
 	if hint, known := hints[r.Code]; known {
 		return hint
 	}

@@ -151,7 +151,7 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 		if err := edit(&w); err != nil {
 			return nil, err
 		}
-		if w.Port != d.Wanted.Port {
+		if w.Port != d.Wanted.Port { // remote.Next matches this text.
 			return nil, state.Invalid("port_unavailable", "the port of a database cannot be changed")
 		}
 		if w.Cluster != d.Wanted.Cluster {
