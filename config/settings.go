@@ -43,7 +43,7 @@ type Settings struct {
 
 	Dir        string // absolute
 	LogFile    string // see Path
-	LogLevel   string // debug, verbose, notice or warning
+	LogLevel   string // debug, verbose, notice, warning or nothing
 	LogFormat  string // legacy, logfmt or json; "" is legacy
 	LogTimes   string // legacy, iso8601 or milliseconds; "" is legacy
 	Daemonize  bool

@@ -186,6 +186,17 @@ func enum(at func(*Settings) *string, words ...string) value {
 	return scalar[string]{at: at, parse: enumParser(words...), format: asIs}
 }
 
+// logLevel also accepts "nothing", from Redis 7.2. Its error keeps the text of Redis 7.0.
+func logLevel(at func(*Settings) *string) value {
+	parse := func(arg string) (string, error) {
+		if strings.EqualFold(arg, "nothing") {
+			return "nothing", nil
+		}
+		return enumParser("debug", "verbose", "notice", "warning")(arg)
+	}
+	return scalar[string]{at: at, parse: parse, format: asIs}
+}
+
 // enumSet is "none", or several of a list of words. It accepts commas or spaces, and stores commas.
 func enumSet(at func(*Settings) *string, words ...string) value {
 	parse := func(arg string) (_ string, err error) {

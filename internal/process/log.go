@@ -53,6 +53,8 @@ func logLevel(name string) hclog.Level {
 		return hclog.Debug
 	case "warning":
 		return hclog.Warn
+	case "nothing":
+		return hclog.Off
 	}
 	return hclog.Info
 }

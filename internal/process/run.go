@@ -52,7 +52,7 @@ func ExitStatus(err error) int {
 // marks the error so that the caller does not print it again.
 func logExitReason(err error, s *config.Settings, log hclog.Logger) error {
 	log.Error("cannot continue: " + Brief(err))
-	if s.LogFile == "" {
+	if s.LogFile == "" && log.GetLevel() != hclog.Off {
 		return loggedError{err}
 	}
 	return err
