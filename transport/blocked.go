@@ -160,6 +160,7 @@ func (s *Server) endHopeless() {
 // messages are sent, and input is read up to the query buffer limit to detect a disconnection. It
 // returns false if the session must end.
 func (s *Session) block(b blockage, timeout int64) bool {
+	defer func(start time.Time) { s.waitTime += time.Since(start) }(time.Now())
 	if !s.write() || s.gone.Load() { // send the earlier replies
 		b.End(fsm.Left)
 		s.killed.Store(true)

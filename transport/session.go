@@ -59,6 +59,7 @@ type Session struct {
 	role     Role          // the server's role when the running command arrived
 	used     time.Time     // when the last batch was sent or the last round ended
 	wrote    written       // for WAIT
+	waitTime time.Duration // total time spent blocked
 	flushed  bool          // a batch has run FLUSHALL
 	delays   time.Duration // by which DEBUG SLEEP in scripts delays the reply
 	counting *fsm.Nested   // cached observer for scripts whose commands are only counted

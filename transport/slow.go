@@ -86,16 +86,16 @@ func (s *Server) reportTransfer(op *fsm.Op, of SlowCommand) {
 	}
 }
 
-// timed runs a connection command and reports it if it was slow.
+// timed runs a connection command and reports it if it was slow. Blocked time does not count.
 func (s *Session) timed(spec *command.Spec, args [][]byte, run func()) {
 	o := s.srv.opts.Slow
 	if o == nil {
 		run()
 		return
 	}
-	start := time.Now()
+	start, waited := time.Now(), s.waitTime
 	run()
-	if took := time.Since(start); o.Wants(took) {
+	if took := time.Since(start) - (s.waitTime - waited); o.Wants(took) {
 		o.Slow(SlowCommand{spec, args, took, s.addr, s.name, s.auth.operator})
 	}
 }
