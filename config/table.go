@@ -249,7 +249,8 @@ var table = []directive{
 		value: namePart("appenddirname", "dirname", func(s *Settings) *string { return &s.AppendDirName }),
 		doc:   "The directory within `dir` that holds the append-only files.",
 		differs: "A Redis 6 append-only file that is moved into this directory is deleted once the first " +
-			"base file is complete, unless it was truncated. If a file with this name exists and " +
+			"base file is complete, unless it was truncated. If a file named `appendfilename` " +
+			"exists both here and in `dir`, and " +
 			"there is no manifest, the server does not start. Every entry in the manifest must end " +
 			"with a newline."},
 	{name: "auto-aof-rewrite-percentage", def: "100",
