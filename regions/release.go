@@ -223,11 +223,20 @@ func (r releaser) untagStuck(bound []*heldDelta, g *gathered, asked time.Time) {
 		}
 	}
 	r.buffer.untag(bound, func(h *heldDelta, b pieces.Bond) bool {
-		if !ready[b] && h.blocked.IsZero() {
-			h.blocked = time.Now()
+		if !ready[b] {
+			h.noteBlocked(asked)
 		}
-		return parts[b] < b.Parts || unfit[b] || !ready[b] && time.Since(h.blocked) > starvationTimeout
+		return parts[b] < b.Parts || unfit[b] || !ready[b] && h.blockedFor >= starvationTimeout
 	})
+}
+
+// noteBlocked records that a delta is behind an incomplete transaction. A long time since the last
+// call counts only in part, because replication may have stalled.
+func (h *heldDelta) noteBlocked(now time.Time) {
+	if !h.blocked.IsZero() {
+		h.blockedFor += min(now.Sub(h.blocked), starvationTimeout/2)
+	}
+	h.blocked = now
 }
 
 // withoutTags returns copies of deltas that lack the tags for which omit returns true.

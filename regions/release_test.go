@@ -300,3 +300,23 @@ func TestStoppedFetcherReportsNoRounds(t *testing.T) {
 		}
 	})
 }
+
+// TestStallAfterBriefWaitIsNotStarvation covers a transaction that waits behind an incomplete one
+// just before a stall, and behind another just after it.
+func TestStallAfterBriefWaitIsNotStarvation(t *testing.T) {
+	withSecondary(t, func(_ *testing.T, s *secondary) {
+		tx := pieces.Bond{ID: 1, Parts: 2}
+		s.receive(0, s.set("a", "1", tx))
+		for _, stall := range []time.Duration{2 * starvationTimeout, 0} {
+			for range 4 {
+				s.receive(1, s.set("b", "1", tx, pieces.Bond{ID: tx.ID + 1, Parts: 2}))
+				s.finishRounds(1)
+				tx.ID++
+			}
+			time.Sleep(stall)
+		}
+		s.expect("a= b=")
+		s.receive(1, s.set("b", "1", tx))
+		s.expect("a=1 b=1")
+	})
+}

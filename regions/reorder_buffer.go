@@ -54,8 +54,10 @@ type heldDelta struct {
 	life    stamp.Life // The source incarnation.
 	number  uint64
 	arrived time.Time // On the current stream; see waitHistory for earlier ones.
-	blocked time.Time // When the releaser first found it behind an incomplete transaction, or zero.
 	waitHistory
+
+	blocked    time.Time     // When it was last found behind an incomplete transaction, or zero.
+	blockedFor time.Duration // See noteBlocked.
 }
 
 // A report is a progress callback, which is due when the queue's deltas up to number after have
