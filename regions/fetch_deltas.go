@@ -120,7 +120,7 @@ func (s *stream) inSequence(ctx context.Context, all []*pieces.Piece, has vector
 			return !v.Has(cause.Stamp) && cause.Stamp.Life() != p.Stamp.Life() && !s.receivesFrom(cause.Stamp.Life())
 		}
 		switch before = max(before, last[p.Slot]); {
-		case s.needsCopy.Has(p.Slot), v.Has(p.Stamp):
+		case s.needsCopy.Has(p.Slot), v.Has(p.Stamp), p.Stamp <= last[p.Slot]:
 		case before > p.Before && s.state.Merges:
 			return nil, errForked
 		case len(p.Body) == 0, before != p.Before, len(v) == 0:

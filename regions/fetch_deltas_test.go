@@ -32,6 +32,7 @@ func TestDeltaSequence(t *testing.T) {
 		"in order":               {deltas: deltas{delta(3), delta(4)}, accepted: 2},
 		"already applied":        {deltas: deltas{delta(1), delta(2), delta(3)}, accepted: 1},
 		"after a buffered one":   {deltas: deltas{delta(4)}, buffered: write(3), accepted: 1},
+		"already buffered":       {deltas: deltas{delta(3), delta(4)}, buffered: write(3), activeActive: true, accepted: 1},
 		"gap":                    {deltas: deltas{delta(3), delta(5), delta(6)}, accepted: 1, copies: true},
 		"too large":              {deltas: deltas{tooLarge, delta(4)}, copies: true},
 		"needs a removed region": {deltas: deltas{dependent}, activeActive: true, copies: true},
