@@ -75,10 +75,11 @@ func (r *Recent) After(a *Answer, index, applied uint64, slots *Slots, bytes int
 	}
 	first, _ := slices.BinarySearchFunc(r.entries, index+1, func(e entry, i uint64) int { return cmp.Compare(e.index, i) })
 	for _, e := range r.entries[first:] {
-		if bytes <= 0 {
+		if bytes <= 0 && e.index != index { // A log entry may have been added in several parts.
 			a.Index, a.More = e.index-1, true
 			return
 		}
+		index = e.index
 		for rest := (wire.Reader{Rest: e.pieces}); len(rest.Rest) > 0; {
 			if p := ReadPiece(&rest); slots.Has(p.Slot) {
 				a.Pieces, bytes = append(a.Pieces, p), bytes-len(p.Body)-entryCost
