@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -29,10 +31,14 @@ import (
 // the write-backs, and are applied in the entry that releases the locks. No client can thus read a
 // partial result, even if a node fails. Merging everything at the coordinating shard would require
 // transferring the CRDT metadata and version vectors of whole slots.
+//
+// Shards adopt a new membership at different times, so only the coordinating shard checks the
+// epoch, as it does for a client's transaction. A change of roles waits for the write-backs
+// (Regions.compare). Before rules.WholeBundles, each shard checks the epoch for its own part.
 
 const bundleName = "bundle"
 
-// Bundle returns the operation that applies deltas atomically, if the shards are at the given
+// Bundle returns the operation that applies deltas atomically, if the region is at the given
 // membership epoch. The deltas must be sorted by slot. unfit lists those that cannot be bundled
 // because they do not name their keys. If there are any, op must not be used.
 func Bundle(epoch uint64, all []*pieces.Piece) (op Op, unfit []*pieces.Piece) {
@@ -73,6 +79,13 @@ func eachKeyOf(p *pieces.Piece, visit func(db int, key []byte)) bool {
 // bundle runs a #bundle transaction at the coordinating shard.
 func (r Region) bundle(tx []Op, reply *resp.Writer, seed *Rand) {
 	m, epoch := r.m, tx[0].Args[1]
+	if m.runs.Has(rules.WholeBundles) {
+		if !r.State().Has() || string(epoch) != strconv.FormatUint(r.State().Epoch, 10) {
+			reply.Error(errMembershipChanged)
+			return
+		}
+		epoch = r.committedMark()
+	}
 	var own [][]byte
 	for i := range tx {
 		op := &tx[i]
@@ -92,16 +105,23 @@ func (r Region) bundle(tx []Op, reply *resp.Writer, seed *Rand) {
 	reply.Int(int64(len(own)))
 }
 
-// applyBundled applies texts, each of which holds an epoch and the deltas of one slot. It reports
-// no result, because the sender checks the version vectors.
+// committedMark replaces the epoch in a committed bundle. It changes only if the deltas lose their
+// meaning, because the region has joined anew or has become active-active.
+func (r Region) committedMark() []byte {
+	return fmt.Appendf(nil, "%d/%t", r.State().Since, r.State().Merges())
+}
+
+// applyBundled applies texts, each of which holds an epoch or committedMark, and the deltas of one
+// slot. It reports no result, because the sender checks the version vectors.
 func (r Region) applyBundled(texts [][]byte, seed *Rand) {
 	if len(texts) == 0 || !r.State().Has() {
 		return
 	}
-	in := NewArrival(r.State().Epoch, 0, 0)
+	in, committed := NewArrival(r.State().Epoch, 0, 0), r.committedMark()
 	for _, text := range texts {
 		rest := wire.Reader{Rest: text}
-		if !bytes.Equal(rest.Bytes(), in.tx[0].Args[1]) && !planted.On(planted.LatePieceTaken) {
+		epoch := rest.Bytes()
+		if !bytes.Equal(epoch, committed) && !bytes.Equal(epoch, in.tx[0].Args[1]) && !planted.On(planted.LatePieceTaken) {
 			return
 		}
 		var all []*pieces.Piece

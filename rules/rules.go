@@ -408,6 +408,9 @@ const (
 	// ExpiryBySlot removes keys that expire in the same millisecond in the order of their slots, and
 	// only then of their names.
 	ExpiryBySlot Level = 8
+
+	// WholeBundles keeps another region's transactions atomic while the region membership changes.
+	WholeBundles Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

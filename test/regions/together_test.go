@@ -119,6 +119,11 @@ func TestTransactionsArriveWhole(t *testing.T) {
 	eu.await("REGIONS HOME * ALL", "OK")
 	us.shows("role=active")
 	run([]string{eu.Addr(0), eu.Addr(1), us.Addr(0)}, []string{us.Addr(1), eu.Addr(1)}, func() {
+		for i := range 4 { // The shards of a region adopt each change at different times.
+			eu.await(fmt.Sprintf("REGIONS HOME unused%d:* eu", i), "OK")
+			eu.await("REGIONS CONFIRM 1 60000", "1")
+			us.await("REGIONS CONFIRM 1 60000", "1")
+		}
 		for _, r := range []*region{eu, us} {
 			if err := r.Kill(2); err != nil {
 				t.Fatal(err)
