@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/archive"
-	"github.com/quorate/quorate/fsm"
 )
 
 // This file turns the target of a point-in-time restore into a cut: the last log entry to replay in
@@ -285,7 +284,10 @@ func (a *Archive) scanAround(ctx context.Context, m *Moment, ms int64) (steps ma
 func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, known restorePoint, from map[uint32]uint64, steps map[uint32][]Step) error {
 	for {
 		cut, seen, later := known.index, known.at, false
-		writer := uint64(endless) // the term of the file with the first restore point after m.At
+		writer := uint64(endless)                // the term of the file with the first restore point after m.At
+		var beyond []termRun                     // the entries after that point with timestamps before m.At
+		var accepted uint64                      // the last of them
+		lastTerm, written := uint64(0), int64(0) // of the last entry read
 		var found []Step
 		err := a.walk(ctx, g, from[g.id]+1, m.terms[g.id], func(r archive.Record) error {
 			if r.At != 0 {
@@ -294,23 +296,27 @@ func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, 
 				} else if !later {
 					later, writer = true, a.reading.Term
 				}
-				if r.At > m.At+ms {
+				// A follower's restore point does not show that the next entries are later.
+				if r.At > m.At+ms && (lastTerm >= a.reading.Term || written > m.At+ms) {
 					return errStopWalk
 				}
 				return nil
 			}
+			at, err := timestamp(r)
+			if err != nil {
+				return err
+			}
+			lastTerm, written = r.Term, at
 			// Between two restore points, only the entry's own timestamp is available. An entry
 			// with exactly the requested millisecond is excluded, because it may be some
 			// microseconds too late.
 			//
 			// A later restore point does not exclude entries of an earlier term, because its writer
-			// may have been a lagging follower. It does if their timestamps show a slow clock.
-			if r.Term < writer && r.Index == cut+1 {
-				if len(r.Data) == 0 {
-					cut++
-				} else if h, _, err := fsm.ParseHeader(r.Data); err != nil {
-					return err
-				} else if h.Time < m.At && (!later || h.Time >= seen) {
+			// may have been a lagging follower.
+			if r.Term < writer && r.Index == max(cut, accepted)+1 && at < m.At {
+				if later {
+					beyond, accepted = appendEntry(beyond, r), r.Index
+				} else {
 					cut++
 				}
 			}
@@ -334,12 +340,21 @@ func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, 
 			missing.Before = seen
 			return missing
 		}
+		for _, run := range beyond {
+			if slow, err := a.slowClock(ctx, g, run.term); err != nil {
+				return err
+			} else if slow {
+				break
+			}
+			cut = max(cut, run.last)
+		}
 		m.Cut[g.id], steps[g.id] = cut, found
 		return nil
 	}
 }
 
-// timeOf returns an entry's timestamp, clamped to the times of the restore points around it.
+// timeOf returns an entry's timestamp, clamped to the times of the restore points around it. It
+// ignores a preceding point of a follower, which may have lagged, unless the timestamp is wrong.
 func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64, err error) {
 	g, err := a.groupOf(id)
 	if err != nil {
@@ -355,6 +370,7 @@ func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64
 		return 0, fmt.Errorf("the archive doesn't have entry %d of shard %d", index, id)
 	}
 	before, after, found := int64(0), int64(0), false
+	var term, writer uint64    // of the entry, and of the file that supplied before
 	for _, f := range g.logs { // The preceding restore point may be in the previous file.
 		if f.next != nil && f.next.Index == begin && a.excluded[f.name] == nil {
 			begin = f.Index
@@ -364,17 +380,14 @@ func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64
 	err = a.walk(ctx, g, begin, endless, func(r archive.Record) error {
 		switch {
 		case r.At != 0 && r.Index < index:
-			before = max(before, r.At)
+			before, writer = max(before, r.At), a.reading.Term
 		case r.At != 0:
 			after = r.At
 			return errStopWalk
 		case r.Index == index:
-			found = true
-			if len(r.Data) > 0 {
-				h, _, err := fsm.ParseHeader(r.Data)
-				at = h.Time
-				return err
-			}
+			found, term = true, r.Term
+			at, err = timestamp(r)
+			return err
 		}
 		return nil
 	})
@@ -386,6 +399,11 @@ func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64
 	}
 	if after != 0 {
 		at = min(at, after)
+	}
+	if at != 0 && at < before && term < writer {
+		if slow, err := a.slowClock(ctx, g, term); err != nil || !slow {
+			return at, err
+		}
 	}
 	return max(at, before), nil
 }

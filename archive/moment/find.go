@@ -27,15 +27,22 @@ func (a *Archive) pointsOf(ctx context.Context, f *file) ([]restorePoint, error)
 	_, err := a.records(ctx, f, func(r archive.Record) error {
 		if r.At != 0 {
 			f.points = append(f.points, restorePoint{r.At, r.Index, f.Term, f.Index, f.header})
-		} else if n := len(f.terms); n > 0 && f.terms[n-1].term == r.Term {
-			f.terms[n-1].last = r.Index
 		} else {
-			f.terms = append(f.terms, termRun{r.Term, r.Index, r.Index})
+			f.terms = appendEntry(f.terms, r)
 		}
 		return nil
 	})
 	f.read = err == nil
 	return f.points, err
+}
+
+// appendEntry adds the next entry to runs.
+func appendEntry(runs []termRun, r archive.Record) []termRun {
+	if n := len(runs); n > 0 && runs[n-1].term == r.Term {
+		runs[n-1].last = r.Index
+		return runs
+	}
+	return append(runs, termRun{r.Term, r.Index, r.Index})
 }
 
 // firstPointTime returns the time of a log file's first restore point, or -1 if it has none. It
