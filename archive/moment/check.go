@@ -150,7 +150,7 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 		all = intersect(all, spans)
 	}
 	for i, set := range sets {
-		if err := a.missingShards(set); err != nil {
+		if a.missingShards(set) != nil {
 			from, to := set.Since, int64(endless)
 			if i+1 < len(sets) {
 				to = sets[i+1].Since
@@ -159,7 +159,9 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 				from = 0
 			}
 			if rest := intersect(all, []Span{{0, from - 1}, {to, endless}}); !slices.Equal(rest, all) {
-				all, r.Problems = rest, append(r.Problems, err)
+				// A removed shard expires before the files that name it. lostFiles reports a loss.
+				set.IDs = slices.DeleteFunc(slices.Clone(set.IDs), func(id uint32) bool { return retired(current, id) })
+				all, r.Problems = rest, append(r.Problems, a.missingShards(set))
 			}
 		}
 	}

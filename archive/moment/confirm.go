@@ -46,7 +46,7 @@ func (a *Archive) confirmSpans(ctx context.Context, r *Report) error {
 			spans = append(spans, Span{from, to})
 		case interrupted(ctx, err):
 			return err
-		default:
+		case !errors.Is(err, errNoFiles): // conclude reports missing shards, unless they have expired.
 			r.Problems = append(r.Problems, fmt.Errorf("nothing can be restored from %s to %s: %w", Text(s.From), Text(s.To), err))
 		}
 	}

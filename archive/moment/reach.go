@@ -112,6 +112,8 @@ func retired(set archive.ShardSet, shard uint32) bool {
 	return len(set.IDs) > 0 && !slices.Contains(set.IDs, shard)
 }
 
+var errNoFiles = errors.New("the archive has no files")
+
 // missingShards returns an error that names the shards of a set of which there are no files.
 func (a *Archive) missingShards(set archive.ShardSet) error {
 	var missing []string
@@ -123,5 +125,5 @@ func (a *Archive) missingShards(set archive.ShardSet) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the archive has no files of %s, which owned slots from %s on", strings.Join(missing, ", "), Text(set.Since))
+	return fmt.Errorf("%w of %s, which owned slots from %s on", errNoFiles, strings.Join(missing, ", "), Text(set.Since))
 }
