@@ -231,7 +231,7 @@ func (n *archiver) poll() {
 	n.o.At(n.began) // Prime the shared clock before a leader needs it.
 	now := time.Since(n.began)
 	timely := now-began < pollEvery // After a stall, the indexes are too old for this time.
-	n.noteShards(now)
+	serves := false
 	for i, r := range all {
 		here[r.ID()] = true
 		g := n.groups[r.ID()]
@@ -240,6 +240,7 @@ func (n *archiver) poll() {
 			n.groups[r.ID()] = g
 		}
 		term := r.Serving()
+		serves = serves || term != 0
 		if timely {
 			g.moments.note(moment{now, committed[i]}, term != 0)
 		}
@@ -259,6 +260,10 @@ func (n *archiver) poll() {
 		if n.reapLeader(g) && term != 0 {
 			n.startLeader(g, r, term)
 		}
+	}
+	// A starting node replays old slot maps. A primary waits for the newest before it serves.
+	if serves || len(n.shardSets) > 0 {
+		n.noteShards(now)
 	}
 	for id, g := range n.groups {
 		if !here[id] {
