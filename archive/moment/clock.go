@@ -2,6 +2,7 @@ package moment
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -47,4 +48,59 @@ func timestamp(r archive.Record) (int64, error) {
 	}
 	h, _, err := fsm.ParseHeader(r.Data)
 	return h.Time, err
+}
+
+// timeOf returns an entry's timestamp, clamped to the times of the restore points around it. It
+// ignores a preceding point of a follower, which may have lagged, unless the timestamp is wrong.
+func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64, err error) {
+	g, err := a.groupOf(id)
+	if err != nil {
+		return 0, err
+	}
+	begin := uint64(0)
+	for _, f := range g.logs {
+		if a.excluded[f.name] == nil && f.Index <= index {
+			begin = f.Index
+		}
+	}
+	if begin == 0 {
+		return 0, fmt.Errorf("the archive doesn't have entry %d of shard %d", index, id)
+	}
+	before, after, found := int64(0), int64(0), false
+	var term, writer uint64    // of the entry, and of the file that supplied before
+	for _, f := range g.logs { // The preceding restore point may be in the previous file.
+		if f.next != nil && f.next.Index == begin && a.excluded[f.name] == nil {
+			begin = f.Index
+			break
+		}
+	}
+	err = a.walk(ctx, g, begin, endless, func(r archive.Record) error {
+		switch {
+		case r.At != 0 && r.Index < index:
+			before, writer = max(before, r.At), a.reading.Term
+		case r.At != 0:
+			after = r.At
+			return errStopWalk
+		case r.Index == index:
+			found, term = true, r.Term
+			at, err = timestamp(r)
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	if !found {
+		return 0, fmt.Errorf("the archive doesn't have entry %d of shard %d", index, id)
+	}
+	if after != 0 {
+		at = min(at, after)
+	}
+	if at != 0 && at < before && term < writer {
+		if slow, err := a.slowClock(ctx, g, term); err != nil || !slow {
+			return at, err
+		}
+	}
+	return max(at, before), nil
 }
