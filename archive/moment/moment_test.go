@@ -40,13 +40,14 @@ func lists(a *Archive, m *Moment) (map[string][]int, error) {
 	type part struct {
 		values        map[string][]int
 		serves, gives fsm.SlotSet
+		epoch         uint64
 	}
 	var parts []part
 	var all fsm.SlotSet
 	err := a.Replay(context.Background(), m, func(s *State) error {
 		p := part{values: map[string][]int{}}
-		serves, _ := s.Machine.Owned()
-		p.serves = *serves
+		serves, epoch := s.Machine.Owned()
+		p.serves, p.epoch = *serves, epoch
 		if s.Sealed != nil {
 			p.gives, p.serves = *s.Sealed, *without(serves, s.Sealed)
 		}
@@ -72,6 +73,8 @@ func lists(a *Archive, m *Moment) (map[string][]int, error) {
 	if err != nil {
 		return nil, err
 	}
+	// As in package backup, the later owner supplies a slot that two shards have sealed.
+	slices.SortStableFunc(parts, func(p, q part) int { return int(p.epoch) - int(q.epoch) })
 	found := map[string][]int{}
 	for _, p := range parts {
 		for key, numbers := range p.values {

@@ -1,0 +1,14 @@
+package backup
+
+import "testing"
+
+// The first owner has not dropped its seal when the second seals the slot again.
+func TestSlotSealedTwice(t *testing.T) {
+	first := &shardFile{epoch: 6, sealed: map[uint16]sealedSlot{0: {}}}
+	second := &shardFile{epoch: 7, sealed: map[uint16]sealedSlot{0: {}}}
+	first.serves.Add(1, 16383)
+	b := &pointWriter{parts: []*shardFile{first, second}}
+	if err := b.assignSlots(false); err != nil || first.Slots != "1-16383" || second.Slots != "0-0" {
+		t.Errorf("the first owner has %q, and the second %q: %v", first.Slots, second.Slots, err)
+	}
+}
