@@ -253,6 +253,10 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 	if err != nil {
 		return err
 	}
+	if len(s.Others()) == 0 { // A bundle from a removed region may still have write-backs.
+		_, err := own.afterWriteBacks().vectors(ctx, view)
+		return err
+	}
 	for _, m := range s.Others() {
 		ask := r.links.at(&m, s.Seeds)
 		their, err := ask.totals(ctx, view)

@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"context"
 	"testing"
 
 	"github.com/quorate/quorate/fsm/pieces"
@@ -51,5 +52,30 @@ func TestSwitchoverWaitsForLibraries(t *testing.T) {
 		if err := r.activatePrimary(t.Context(), s); r.membership.now().Ready != c.ready {
 			t.Errorf("%s: ready is %t (error: %v)", name, !c.ready, err)
 		}
+	}
+}
+
+// TestLastRegionWaitsForWriteBacks promotes a region while a bundle is half applied. A primary
+// region would discard the other half.
+func TestLastRegionWaitsForWriteBacks(t *testing.T) {
+	s, locked := membershipOf(us), true
+	s.Appoint(us, false)
+	for _, m := range s.Others() {
+		s.GiveUp(m.ID)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r := newNode(t, s, &fakeServer{answer: func(shard int, _ *pieces.Question, a *pieces.Answer) {
+		if shard == 1 && locked {
+			a.Index, a.Loan = 9, 8
+			cancel() // Ends the wait.
+		}
+	}})
+	if err := r.activatePrimary(ctx, s); r.membership.now().Ready {
+		t.Fatalf("the region accepts writes before the write-back (error: %v)", err)
+	}
+	locked = false
+	if err := r.activatePrimary(t.Context(), s); !r.membership.now().Ready {
+		t.Errorf("the region accepts no writes after the write-back (error: %v)", err)
 	}
 }
