@@ -39,6 +39,9 @@ func checkConfigWritable(path string) error {
 	if path == "" {
 		return errors.New("Sentinel needs config file on disk to save state. Exiting...")
 	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("Sentinel config file %s is not a regular file. Exiting...", path)
+	}
 	if err := unix.Access(path, unix.W_OK); err != nil {
 		return fmt.Errorf("Sentinel config file %s is not writable: %w. Exiting...", path, err)
 	}
