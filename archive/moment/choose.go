@@ -52,6 +52,9 @@ func (e *EndError) Error() string { return e.text }
 // assumed to exceed the latency of cross-shard messages and the clock skew between nodes.
 const minScanWindow = 2 * time.Second
 
+// scanGrowth is the factor by which a scan is widened.
+const scanGrowth = 8
+
 // Find returns the restore point for a target. It takes each shard's last entry at the requested
 // time, and lowers these indexes until no cross-shard message is included without the entry that
 // sent it.
@@ -83,7 +86,7 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 		}
 	}
 	var seen map[uint32]uint64
-	for around := minScanWindow.Milliseconds() + max(0, w.At-m.At); ; around *= 8 {
+	for around := minScanWindow.Milliseconds() + max(0, w.At-m.At); ; around *= scanGrowth {
 		steps, from, err := a.scanAround(ctx, m, around)
 		if err != nil {
 			return nil, err
@@ -98,7 +101,11 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 		}
 		before := maps.Clone(m.Cut)
 		m.excludeUnfounded(steps, from)
-		m.Cut.Lower(Links(steps))
+		links, err := a.linksAround(ctx, *m, around, steps, from)
+		if err != nil {
+			return nil, err
+		}
+		m.Cut.Lower(links)
 		whole := true
 		for id, n := range m.Cut {
 			whole = whole && (n >= from[id] || from[id] == 0)

@@ -1,6 +1,12 @@
 package moment
 
-import "github.com/quorate/quorate/fsm"
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/fsm"
+)
 
 // Links returns the dependencies between the shards' entries, given each shard's steps in log
 // order. The steps around a cut suffice, because the dependencies of much earlier entries are
@@ -10,6 +16,28 @@ import "github.com/quorate/quorate/fsm"
 // from one shard.
 func Links(steps map[uint32][]Step) (all []Link) {
 	return append(append(transactionLinks(steps), allKeysLinks(steps)...), migrationLinks(steps)...)
+}
+
+// linksAround returns the dependencies of the steps that scanAround found within ms milliseconds.
+//
+// If that scan began just after a takeover, the new owner's next #own looks like the takeover,
+// because it lists the same slots. So a migration lowers the cut only if earlier steps confirm it.
+func (a *Archive) linksAround(ctx context.Context, m Moment, ms int64, steps map[uint32][]Step, from map[uint32]uint64) ([]Link, error) {
+	all, others := Links(steps), append(transactionLinks(steps), allKeysLinks(steps)...)
+	byAll, byOthers := maps.Clone(m.Cut), maps.Clone(m.Cut)
+	byAll.Lower(all)
+	byOthers.Lower(others)
+	if maps.Equal(byAll, byOthers) {
+		return all, nil
+	}
+	wider, _, err := a.scanAround(ctx, &m, ms*scanGrowth)
+	if err != nil {
+		return nil, err
+	}
+	for id, log := range wider {
+		wider[id] = append(slices.DeleteFunc(log, func(s Step) bool { return s.Index > from[id] }), steps[id]...)
+	}
+	return append(others, slices.DeleteFunc(migrationLinks(wider), func(l Link) bool { return l.Index <= from[l.Group] })...), nil
 }
 
 // entryRef identifies an entry in a shard's log.
