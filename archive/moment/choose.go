@@ -291,10 +291,11 @@ func (a *Archive) scanAround(ctx context.Context, m *Moment, ms int64) (steps ma
 func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, known restorePoint, from map[uint32]uint64, steps map[uint32][]Step) error {
 	for {
 		cut, seen, later := known.index, known.at, false
-		writer := uint64(endless)                // the term of the file with the first restore point after m.At
-		var beyond []termRun                     // the entries after that point with timestamps before m.At
-		var accepted uint64                      // the last of them
-		lastTerm, written := uint64(0), int64(0) // of the last entry read
+		writer := uint64(endless) // the term of the file with the first restore point after m.At
+		var beyond []termRun      // the entries after that point with timestamps before m.At
+		var accepted uint64       // the last of them
+		var lastTerm uint64       // of the last entry read
+		past := false             // a restore point after the window was read
 		var found []Step
 		err := a.walk(ctx, g, from[g.id]+1, m.terms[g.id], func(r archive.Record) error {
 			if r.At != 0 {
@@ -304,7 +305,7 @@ func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, 
 					later, writer = true, a.reading.Term
 				}
 				// A follower's restore point does not show that the next entries are later.
-				if r.At > m.At+ms && (lastTerm >= a.reading.Term || written > m.At+ms) {
+				if past = past || r.At > m.At+ms; past && lastTerm >= a.reading.Term {
 					return errStopWalk
 				}
 				return nil
@@ -313,7 +314,10 @@ func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, 
 			if err != nil {
 				return err
 			}
-			lastTerm, written = r.Term, at
+			if past && at > m.At+ms {
+				return errStopWalk
+			}
+			lastTerm = r.Term
 			// Between two restore points, only the entry's own timestamp is available. An entry
 			// with exactly the requested millisecond is excluded, because it may be some
 			// microseconds too late.

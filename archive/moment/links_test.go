@@ -29,8 +29,9 @@ func slotRange(first, last uint16) *fsm.SlotSet {
 // complete that migration, so it must not exclude the write to shard 1.
 func TestUnrelatedTakeover(t *testing.T) {
 	for name, c := range map[string]struct{ migrated, idle bool }{
-		"next migration":             {migrated: true},
-		"next migration, much later": {migrated: true, idle: true},
+		"next migration":              {migrated: true},
+		"next migration, much later":  {migrated: true, idle: true},
+		"unassigned until much later": {idle: true},
 	} {
 		var one, two script
 		one.add(-9000, fsm.Own(slotRange(100, 16383), 1)...)
