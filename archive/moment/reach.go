@@ -1,6 +1,7 @@
 package moment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,7 +105,40 @@ func (a *Archive) shardsAt(ctx context.Context, at int64) (archive.ShardSet, err
 	if latest.header == nil {
 		return archive.ShardSet{}, nil
 	}
-	return archive.ShardsAt(latest.header.Shards, at), nil
+	set := archive.ShardsAt(latest.header.Shards, at)
+	if set.Since <= at {
+		return set, nil
+	}
+	// The writer was a follower then, and its first set lacks the shards that were removed since.
+	earlier, err := a.lastSetUpTo(ctx, at)
+	set.Since = cmp.Or(earlier.Since, set.Since)
+	set.IDs = slices.Compact(slices.Sorted(slices.Values(slices.Concat(set.IDs, earlier.IDs))))
+	return set, err
+}
+
+// lastSetUpTo returns the newest shard set that a leader had recorded by a time, if any.
+func (a *Archive) lastSetUpTo(ctx context.Context, at int64) (last archive.ShardSet, err error) {
+	for _, g := range a.groups {
+		for _, files := range g.writers {
+			s, found, err := a.atWriter(ctx, files, at)
+			if err != nil {
+				return last, err
+			}
+			if !found {
+				continue
+			}
+			if s.header == nil {
+				break
+			}
+			if set := archive.ShardsAt(s.header.Shards, at); set.Since <= at {
+				if set.Since > last.Since {
+					last = set
+				}
+				break
+			}
+		}
+	}
+	return last, nil
 }
 
 // retired reports whether a set is known and lacks a shard.
