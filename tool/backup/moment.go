@@ -219,8 +219,12 @@ func (b *pointWriter) assignSlots(cluster bool) error {
 		})
 		p.Slots = strings.Join(ranges, " ")
 	}
-	if !cluster && !all.All() { // Only a cluster may have unassigned slots.
-		return errSlotOwnership
+	if !all.All() {
+		if !cluster { // Only a cluster may have unassigned slots.
+			return errSlotOwnership
+		}
+		b.show.warn("some slots had no owner at that time, so their keys are not restored: " +
+			"if they were migrating, choose an earlier or later restore point")
 	}
 	slices.SortFunc(b.parts, func(a, b *shardFile) int { return int(int64(a.Group) - int64(b.Group)) })
 	return nil

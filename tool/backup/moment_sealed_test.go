@@ -1,6 +1,9 @@
 package backup
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // The first owner has not dropped its seal when the second seals the slot again.
 func TestSlotSealedTwice(t *testing.T) {
@@ -10,5 +13,18 @@ func TestSlotSealedTwice(t *testing.T) {
 	b := &pointWriter{parts: []*shardFile{first, second}}
 	if err := b.assignSlots(false); err != nil || first.Slots != "1-16383" || second.Slots != "0-0" {
 		t.Errorf("the first owner has %q, and the second %q: %v", first.Slots, second.Slots, err)
+	}
+}
+
+// The old owner has dropped its seal, and the new owner has had no primary since.
+func TestSlotWithoutOwner(t *testing.T) {
+	var said strings.Builder
+	only := &shardFile{}
+	only.serves.Add(1, 16383)
+	b := &pointWriter{parts: []*shardFile{only}, show: newProgress(&said)}
+	err := b.assignSlots(true)
+	b.show.end()
+	if err != nil || !strings.Contains(said.String(), "no owner") {
+		t.Errorf("got %q, %v, want a warning", said.String(), err)
 	}
 }
