@@ -73,7 +73,7 @@ func lists(a *Archive, m *Moment) (map[string][]int, error) {
 	if err != nil {
 		return nil, err
 	}
-	// As in package backup, the later owner supplies a slot that two shards have sealed.
+	// The later owner supplies a slot that two shards have sealed. Package backup refuses such a cut.
 	slices.SortStableFunc(parts, func(p, q part) int { return int(p.epoch) - int(q.epoch) })
 	found := map[string][]int{}
 	for _, p := range parts {

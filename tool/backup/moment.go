@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -116,7 +115,6 @@ type pointWriter struct {
 type shardFile struct {
 	Part
 	serves fsm.SlotSet
-	epoch  uint64 // of the slot map by which the shard served them
 	// sealed has the slots that the shard had sealed for a migration. They are restored from this
 	// shard only if no other shard served them yet.
 	sealed map[uint16]sealedSlot
@@ -128,8 +126,8 @@ type sealedSlot struct{ keys, expires int64 }
 // write writes a shard's RDB file.
 func (b *pointWriter) write(s *moment.State) error {
 	p := &shardFile{Part: Part{File: fmt.Sprintf("shard-%d.rdb", s.Group)}, sealed: map[uint16]sealedSlot{}}
-	if serves, epoch := s.Machine.Owned(); serves != nil {
-		p.serves, p.epoch = *serves, epoch
+	if serves, _ := s.Machine.Owned(); serves != nil {
+		p.serves = *serves
 	} else {
 		p.serves.Add(0, hashslot.Count-1)
 	}
@@ -202,13 +200,15 @@ func (b *pointWriter) assignSlots(cluster bool) error {
 			return errSlotOwnership
 		}
 	}
-	// A slot that migrates twice can be sealed in two shards. The later owner has the newer keys.
-	newestFirst := func(p, q *shardFile) int { return cmp.Compare(q.epoch, p.epoch) }
-	for _, p := range slices.SortedStableFunc(slices.Values(b.parts), newestFirst) {
+	served := all
+	for _, p := range b.parts {
 		for slot, n := range p.sealed {
-			if all.Has(slot) {
+			if served.Has(slot) {
 				p.Keys, p.Expires = p.Keys-n.keys, p.Expires-n.expires
 				continue
+			}
+			if all.Has(slot) { // It migrated twice, and neither shard records which seal is newer.
+				return errSlotOwnership
 			}
 			all.Add(slot, slot)
 			p.serves.Add(slot, slot)

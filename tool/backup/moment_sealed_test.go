@@ -1,17 +1,18 @@
 package backup
 
 import (
+	"errors"
 	"strings"
 	"testing"
 )
 
 // The first owner has not dropped its seal when the second seals the slot again.
 func TestSlotSealedTwice(t *testing.T) {
-	first := &shardFile{epoch: 6, sealed: map[uint16]sealedSlot{0: {}}}
-	second := &shardFile{epoch: 7, sealed: map[uint16]sealedSlot{0: {}}}
+	first := &shardFile{sealed: map[uint16]sealedSlot{0: {}}}
+	second := &shardFile{sealed: map[uint16]sealedSlot{0: {}}}
 	first.serves.Add(1, 16383)
 	b := &pointWriter{parts: []*shardFile{first, second}}
-	if err := b.assignSlots(false); err != nil || first.Slots != "1-16383" || second.Slots != "0-0" {
+	if err := b.assignSlots(false); !errors.Is(err, errSlotOwnership) {
 		t.Errorf("the first owner has %q, and the second %q: %v", first.Slots, second.Slots, err)
 	}
 }
