@@ -18,7 +18,7 @@ func searchCommands(a *Admin) []*transport.Command {
 		return searchapi.Server{Queries: a.Node.Queries, Config: a.Config, SetConfig: a.setConfig, OldRegion: oldRegion}
 	})
 	for _, c := range all {
-		if c.Isolate != nil {
+		if c.Isolate != nil { // Only queries have this function.
 			c.Run = afterRegionWrites(a, c.Run)
 		}
 	}

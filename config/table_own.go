@@ -98,8 +98,8 @@ var ownTable = []directive{
 			"a script always uses that of Valkey 9.0.\n" +
 			"With `oldest` and `redis-7.0`, the server log names an affected key.\n" +
 			"A replica that runs Redis 8, Valkey 9 or a later version gets a format that it can " +
-			"read. Valkey 8 is rejected while any field has an expiry. So are older replicas, " +
-			"unless you set `redis-7.4` or `valkey-9.0`."},
+			"read. While any field has an expiry, a replica that runs Valkey 8 is rejected. So is " +
+			"one that runs Redis before 8, unless you set `redis-7.4` or `valkey-9.0`."},
 	{name: "quorate-replica-modules", def: "none",
 		value: enumSet(func(s *Settings) *string { return &s.ReplicaModules }, "rejson", "bf", "timeseries"),
 		doc: "The modules that every Redis or Valkey replica of this node has: `none`, or any of " +
@@ -216,8 +216,8 @@ var ownTable = []directive{
 			"times its duration."},
 	{name: "quorate-cluster-settings", def: `""`, flags: immutable | multi, value: everywhereNames{},
 		doc: "A read-only list of the directives that `CONFIG SET` changes on all nodes of a cluster.\n" +
-			"Any other directive changes only on the node that receives the command. A value in a " +
-			"configuration file is ignored, with a warning if it differs from the list."},
+			"Any other directive changes only on the node that receives the command. If a " +
+			"configuration file sets this list, its value is ignored, with a warning if it differs."},
 	{name: "quorate-redis-version", def: version.Redis, flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.RedisVersion }, version.Redis, "7.0.15", "7.2.4", "7.4.0", "8.8.0"),
 		doc: "The Redis version that the server reports in `INFO`, `HELLO` and `LOLWUT`: the default, " +

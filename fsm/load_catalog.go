@@ -15,8 +15,8 @@ import (
 
 // This file restores the definitions of search indexes (FT.CREATE) and change captures (CHANGES
 // CREATE) when a server loads an RDB file. They form the catalog, of which every shard has a copy.
-// The master copy is a hidden key in CatalogSlot. Valid definitions that cannot be installed are
-// skipped with a warning, so that the keys still load.
+// The authoritative copy (the "master") is a hidden key in CatalogSlot. Valid definitions that
+// cannot be installed are skipped with a warning, so that the keys still load.
 
 // auxBackupCapture is the auxiliary field in which "quorate backup" stores one capture as JSON.
 const auxBackupCapture = "quorate-backup-capture"
@@ -51,8 +51,12 @@ func collectDefinition(c *catalog.Catalog, rec *rdb.Record) (err error) {
 	return nil
 }
 
-// load gives a new server the definitions of its RDB file, and returns how many it has skipped. A
-// server that has a catalog keeps it.
+// load installs the definitions of an RDB file, and returns how many it has skipped. Those whose
+// names the catalog already has do not count as skipped.
+//
+// It skips all of them if the server already has a catalog, or if the authoritative copy belongs to
+// another shard or region. Otherwise, it skips those that FT.CREATE or CHANGES CREATE would refuse,
+// for example because the database number or the feature level is out of range.
 func (k catalogKeeper) load(next catalog.Catalog, o *Options) (indexes, captures int) {
 	m := k.m
 	next.Indexes = slices.DeleteFunc(next.Indexes, func(x catalog.Index) bool {
@@ -72,7 +76,8 @@ func (k catalogKeeper) load(next catalog.Catalog, o *Options) (indexes, captures
 	next.Captures = slices.DeleteFunc(next.Captures, func(c catalog.Capture) bool {
 		return m.selectable(c.DB) != nil || m.ks.DB(c.DB).Find(c.Slot(), []byte(c.Name)) != nil
 	})
-	// A capture could refuse the commands that follow the base of append-only files.
+	// With o.Tail, the file is the base of append-only files, and their commands are replayed next.
+	// A capture restricts writes to the key of its stream, so it could make those commands fail.
 	if !o.Level.Has(rules.Captures) || o.Tail || k.refusal() != "" {
 		next.Captures = nil
 	}
@@ -82,7 +87,7 @@ func (k catalogKeeper) load(next catalog.Catalog, o *Options) (indexes, captures
 		next.Captures[i].ID = next.Version
 	}
 	if !next.Empty() {
-		k.install(next) // Captures.loaded writes the master.
+		k.install(next) // Captures.loaded writes the hidden key when loading ends.
 	}
 	return indexes - len(next.Indexes), captures - len(next.Captures)
 }

@@ -117,7 +117,7 @@ func CommandOf(name string) *Command {
 
 // nameOf is the inverse of CommandOf.
 func nameOf(c *Command) string {
-	// The forms that Command.For returns are not in the table, and go by their own name.
+	// The read-only variants that Command.For returns are not in the table, and use their own name.
 	return cmp.Or(table.names[c], c.Name)
 }
 

@@ -8,9 +8,9 @@ package fsm
 // than a TTL, and replaces that wait before it times out. The waits of dead clients then all time
 // out during one grant, while live clients keep their order.
 //
-// A short first grant that the waiter must confirm would need no overlapping commands. However, the
-// delay would still grow with the number of dead waiters, and short leases make the whole shard
-// write more entries for its lease clock.
+// The alternative is a short first grant that the waiter must confirm, which needs no overlapping
+// commands. However, the delay would still grow with the number of dead waiters. Short leases also
+// make the whole shard write more of the entries that record the passing of time for leases.
 
 // resumeLocked gives a new waiter the position of the earlier one with the same Wait.Resume, and
 // ends that one. If that one is being served, the new one ends instead, so that the client is not

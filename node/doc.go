@@ -38,10 +38,10 @@
 //     the old one removed. A group changes one member at a time.
 //   - A replica discards its data only while a majority of the voters is healthy without it.
 //   - A replica is created only from a slot map that the control leader has confirmed as the
-//     newest. A process's first shard leader serves only after it has received that map.
+//     newest. After a start, no shard that this node leads serves until it has received that map.
 //   - A published slots.Map never changes.
-//   - Recovering a group that has lost its majority retires all of its earlier replicas. Nodes that
-//     a recovered cluster has superseded serve no clients.
+//   - After the recovery of a group that has lost its majority, none of its earlier replicas votes
+//     in it again. A node that learns that its cluster was recovered without it serves no clients.
 //   - A new node that replaces a missing one joins the cluster before it serves. A node that has
 //     asked to join counts as a member until it knows the answer.
 //   - Only a shard's leader computes the shard's memory limit, and its decisions are in the log.

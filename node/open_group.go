@@ -23,6 +23,7 @@ import (
 // caller must have marked the group as busy. If the replica is new, life is its incarnation, and
 // members, if given, bootstrap the group. An existing replica ignores both.
 func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
+	// A new replica that a running node receives does not count as the node loading its data.
 	if id := n.core.Identity(); !n.core.IsFirstShard(group) && !id.Groups[group] && !n.Startup.IsLoading(core.StartupLoad) {
 		n.Startup.IgnoreLoad(group)
 	}
@@ -164,8 +165,8 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 	return o
 }
 
-// onFollower is called when a shard loses leadership. Clients no longer get invalidations for the
-// keys that they have read from it.
+// onFollower is called when the local replica loses its leadership. Clients no longer get
+// invalidations for the keys that they have read from it.
 func (n *Node) onFollower(g *store.Group) {
 	n.Reads.NoteLeadershipLost(g.ID())
 	n.Forwarder.Of(g.ID()).Follow()

@@ -140,7 +140,7 @@ func verifyArchive(ctx context.Context, a *backup.Archive, o backup.VerifyOption
 	return missing
 }
 
-// verifyArchiveFiles checks an archive without its key.
+// verifyArchiveFiles checks an archive without its encryption key.
 func verifyArchiveFiles(ctx context.Context, a *backup.Archive, out io.Writer) error {
 	r, err := a.CheckFiles(ctx)
 	if err != nil {

@@ -2,8 +2,8 @@ package capture
 
 // This file describes gaps in a change capture (CHANGES CREATE), a stream that reports changed
 // keys. If changes may be missing, readers get a reset entry with a Reason. If a shard may have
-// lost recorded changes (items), all shards also enter a new Epoch, so that none waits for them
-// forever.
+// lost recorded changes (items), all shards also enter a new Epoch. Otherwise, the shard that
+// appends the items to the stream in order would wait forever for the missing ones.
 
 // Reason says why changes may be missing from a stream. The values are stored.
 type Reason uint8
@@ -35,7 +35,7 @@ func (r Reason) String() string { return reasonNames[int(r)%len(reasonNames)] }
 type Epoch uint64
 
 // Next returns a later epoch. It includes the time, in Unix milliseconds, so that it normally also
-// exceeds the epochs that a shard has forgotten.
+// exceeds the epochs that a shard has lost, for example in a recovery from an outdated replica.
 func (e Epoch) Next(now int64, why Reason) Epoch {
 	return max(e>>reasonBits+1, Epoch(now))<<reasonBits | Epoch(why)
 }

@@ -75,7 +75,9 @@ func (s *Sizer) Bytes() (bytes int64) {
 
 const maxCountedTerms = 1 << 17
 
-// termCount keeps the terms whose hashes begin with a number of zero bits, which grows when it is full.
+// termCount samples the distinct terms, to estimate their total cost in bounded memory. It keeps
+// the terms whose hashes begin with as many zero bits as halvings says, which is one in 2^halvings.
+// Whenever the sample exceeds maxCountedTerms, it is halved again.
 type termCount struct {
 	costs    map[uint64]int64 // By hash.
 	halvings int

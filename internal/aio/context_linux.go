@@ -93,9 +93,10 @@ func (c *Context) Submit(calls []*Call) int {
 	return int(n)
 }
 
-// SubmitToFile is like Submit, but notifies Go's scheduler. On a frozen file system, the kernel waits
-// despite RWF_NOWAIT, and the next garbage collection would otherwise stop the whole process. The
-// notification wakes the runtime's monitor, which costs about a tenth of the CPU time of a small write.
+// SubmitToFile is like Submit, but notifies Go's scheduler. On a frozen file system, the kernel
+// waits despite RWF_NOWAIT. Without the notification, the next garbage collection would stop all
+// goroutines and then wait for this one. The notification wakes the runtime's monitor, which costs
+// about a tenth of the CPU time of a small write.
 func (c *Context) SubmitToFile(calls []*Call) int {
 	n, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, uintptr(unsafe.Pointer(c.ring)), uintptr(len(calls)), uintptr(unsafe.Pointer(unsafe.SliceData(calls))))
 	if errno != 0 {

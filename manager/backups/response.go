@@ -15,8 +15,9 @@ import (
 type Progress func(a *state.Action) jobs.Status
 
 // Shown returns the backup, export and import fields of the API's database object, named as in
-// Redis Enterprise. Secrets are masked as *** for all users. Sending the masked location back keeps
-// them.
+// Redis Enterprise. Secrets are masked as *** for all users. An update that contains the masked
+// location keeps the stored secrets. The status fields ignore jobs that ended before a user last
+// reset them (Reset).
 func Shown(s *state.State, database int, far Progress) map[string]any {
 	o, r := plan.Of(s, database), plan.RecordOf(s, database)
 	all := map[string]any{"backup": o.On, "backup_interval": o.Interval, "backup_interval_offset": o.Offset, "backup_history": o.History, "backup_recipient": o.Recipient, "backup_continuous": o.Continuous,

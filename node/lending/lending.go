@@ -107,7 +107,7 @@ type Coordinator struct {
 	rejected      rejected
 	running       chan struct{} // see admit
 	backlogged    chan struct{} // See backlogTurn.
-	copying       atomic.Int64  // See copyingShare.
+	copying       atomic.Int64  // See copyBudgetDivisor.
 	large         largeValues
 	links         knownLinks
 	serving       serving

@@ -63,44 +63,51 @@ func (r *rejected) leave() {
 }
 
 const (
-	// maxRunningBatches limits the batches of one node that hold or request key locks. More would add no
-	// throughput, but they would outrun the write-backs, and a closed gate could not drain in time.
+	// maxRunningBatches limits the batches of one node that hold or request key locks. A batch is a
+	// set of transactions that need the same keys, and share their locks and their log entry. More
+	// would add no throughput. They would lock keys faster than committed transactions write their
+	// results back and unlock them, and a slot handover, which waits for those locks, would time out.
 	maxRunningBatches = 256
-	// batchCountsFor ends the share of a batch that is stuck, so that it does not stop other shards.
-	batchCountsFor = time.Second
+	// longestHold is the time after which a semaphore is released automatically. Otherwise, batches
+	// that wait for an unavailable shard could use it up, and block transactions on other shards.
+	longestHold = time.Second
 )
 
-// admit waits until another batch may run. done must follow.
-func (l *Coordinator) admit() (done func()) { return occupy(l.running, nil) }
+// admit waits until another batch may run. The caller must call done when the batch has ended.
+func (l *Coordinator) admit() (done func()) { return acquire(l.running, nil) }
 
-// occupy acquires a semaphore until done is called, but at most for batchCountsFor. It returns nil
-// after the timeout.
-func occupy(places chan struct{}, timeout <-chan time.Time) (done func()) {
+// acquire holds a semaphore until done is called, but at most for longestHold. It returns nil if
+// the timeout comes first.
+func acquire(semaphore chan struct{}, timeout <-chan time.Time) (done func()) {
 	select {
-	case places <- struct{}{}:
+	case semaphore <- struct{}{}:
 	case <-timeout:
 		return nil
 	}
-	expiry := time.AfterFunc(batchCountsFor, func() { <-places })
+	expiry := time.AfterFunc(longestHold, func() { <-semaphore })
 	return func() {
 		if expiry.Stop() {
-			<-places
+			<-semaphore
 		}
 	}
 }
 
-// errBacklog means that a transaction has not run, because too many values are on their way between shards.
+// errBacklog means that a transaction has not run, because the values that earlier ones are copying
+// between shards already take too much memory.
 var errBacklog = errors.New("earlier transfers between shards are not complete")
 
 // longestBacklog limits the retries after errBacklog.
 const longestBacklog = 30 * time.Second
 
-// copyingShare divides the free memory to give what a node's running transactions may copy. Beyond
-// that, only those run that copy at most negligibleCopy bytes.
-const copyingShare, negligibleCopy = 32, 16 << 10
+// If the process has a memory limit, the values that its running transactions copy have a budget:
+// the free memory divided by copyBudgetDivisor. While they exceed it, a further transaction gets
+// errBacklog, unless it copies at most negligibleCopy bytes.
+const copyBudgetDivisor, negligibleCopy = 32, 16 << 10
 
-// copiedInPlace returns the size of the values that have stayed with their participants, and that a command
-// with several keys may copy there.
+// copiedInPlace returns the bytes that count toward that budget although they are not transferred.
+// A participating shard may lock a large value without sending it, and run the transaction's
+// commands on it later. If such a command has several keys (Tied), as COPY does, it may duplicate
+// the value there. loans has each participant's response to the lock request.
 func copiedInPlace(loans []fsm.Loan, participants []part) (bytes int64) {
 	for i := range loans {
 		kept, _ := loans[i].Prepared()
@@ -117,19 +124,23 @@ func copiedInPlace(loans []fsm.Loan, participants []part) (bytes int64) {
 	return bytes
 }
 
-// A backlogTurn makes a node's transactions retry one at a time after errBacklog, in the order of their
-// arrival. They hold no key locks while they wait.
+// A backlogTurn makes a node's transactions retry one at a time after errBacklog, in the order of
+// their arrival. The failed attempt has released its key locks, so waiting blocks no keys.
 type backlogTurn struct {
 	l        *Coordinator
 	deadline time.Time
 	release  func()
 }
 
-// await follows an attempt that ended with errBacklog, and returns the result of that attempt.
+// await is called after each attempt that ended with errBacklog. The first call waits for the
+// transaction's turn. It returns errBacklog to request a retry, or store.ErrOverloaded once
+// longestBacklog has passed.
 func (t *backlogTurn) await(s *operation) error {
 	if t.deadline.IsZero() {
-		if t.deadline = time.Now().Add(longestBacklog); s.Held == 0 { // Others would wait for its lock.
-			t.release = occupy(t.l.backlogged, time.After(longestBacklog))
+		// An operation that holds the lock on all keys (Held) skips the queue, because the
+		// transactions ahead of it would be waiting for that lock.
+		if t.deadline = time.Now().Add(longestBacklog); s.Held == 0 {
+			t.release = acquire(t.l.backlogged, time.After(longestBacklog))
 		}
 	}
 	if !time.Now().Before(t.deadline) {

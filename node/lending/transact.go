@@ -262,7 +262,7 @@ func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatin
 	if headroom.Limited() {
 		own := size + copiedInPlace(loans, r.participants)
 		defer l.copying.Add(-own)
-		if l.copying.Add(own)-own > headroom.Allowance()/copyingShare && own > negligibleCopy {
+		if l.copying.Add(own)-own > headroom.Allowance()/copyBudgetDivisor && own > negligibleCopy {
 			l.abortLocks(tx, r.participants)
 			return waited, errBacklog
 		}

@@ -37,8 +37,9 @@ const (
 	expiryWarningInterval = 24 * time.Hour
 )
 
-// tlsDirectives lists the directives whose change at runtime reloads the TLS configuration. In
-// plain mode, OpenTLS adds tls-cluster, which MIGRATE uses. In cluster mode, Links handles it.
+// tlsDirectives lists the directives whose change at runtime reloads the TLS configuration.
+// OpenTLS adds tls-replication and, in plain mode, tls-cluster, which MIGRATE uses. In cluster
+// mode, Links handles the latter.
 var tlsDirectives = []string{"tls-port", "tls-auth-clients", "tls-cert-file", "tls-key-file", "tls-key-file-pass",
 	"tls-client-cert-file", "tls-client-key-file", "tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir",
 	"tls-protocols", "tls-ciphers", "tls-ciphersuites", "tls-session-caching", "tls-session-cache-timeout", "quorate-client-tls"}
@@ -218,7 +219,7 @@ func (t *TLS) ToPages() *tls.Config {
 // ToServers returns the client configuration for MIGRATE, or nil for plaintext. As in Redis 7.0,
 // tls-cluster enables it. Like redis-server and redis-cli, it does not verify host names.
 func (t *TLS) ToServers() *tls.Config {
-	// No files may be loaded if peer connections have a separate certificate.
+	// If peer connections have a separate certificate, it is possible that no files are loaded.
 	if !t.cfg.Current().TLS.Cluster || t.now.Load() == nil {
 		return nil
 	}

@@ -17,7 +17,8 @@ import (
 // The usual causes are that only one side uses TLS, or that one side rejects the other's
 // certificate.
 
-// mismatch is a TLS configuration error. It is permanent, so it is not retried.
+// mismatch is a TLS configuration error, which is not retried. A handshake timeout counts as one,
+// because a server without TLS may simply not respond.
 type mismatch struct {
 	text  string
 	cause error

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// shortReply is the number of names that are not worth releasing the shard's lock for.
+// shortReply is the largest number of names in a reply that is built under the shard's lock.
 const shortReply = 1000
 
 // randomMember implements VRANDMEMBER.

@@ -16,6 +16,7 @@ func Format(f float64) string {
 
 // Append appends f as C's "%.*g" does with the given precision, which must be positive.
 func Append(dst []byte, f float64, digits int) []byte {
+	// Integers take a faster path, except for zero, which may need a sign.
 	if i := Int64(f); float64(i) == f && i != 0 && digits >= Digits && -1e14 < i && i < 1e14 {
 		return strconv.AppendInt(dst, i, 10)
 	}

@@ -12,8 +12,8 @@ import (
 // function. Shards can group their own rows and encode the accumulators (append), which the
 // client's node then combines (merge), so that the rows themselves need not be transferred.
 
-// Group replaces the rows with one for each distinct combination of values. A list puts its row into
-// one group for each item.
+// Group replaces the rows with one for each distinct combination of values. If a grouping column
+// holds a list, the row goes into one group for each item. An empty list counts as null.
 type Group struct {
 	By       []int
 	Reducers []*Reducer

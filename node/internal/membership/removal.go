@@ -19,6 +19,15 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file implements the commands that take replicas away from a node or reassign it: CLUSTER
+// FORGET, RESET and REPLICATE, and the draining and replacement of nodes.
+//
+// Removal starts with a change of the placement in the slot map. A node keeps an unassigned
+// replica, with its vote and its log, until the shard's leader has replaced it, because
+// acknowledged writes may be on no other disk. Only then is the replica deleted, and it never
+// returns (see core.Replicas.Forget). A leaving node is removed from the map when it has no
+// replicas left.
+
 // Removal removes nodes from the cluster, whether they are running or lost.
 type Removal struct {
 	n         core.MapWriter
@@ -71,12 +80,9 @@ func (rm *Removal) RegisterServices() {
 	}
 }
 
-// Removal starts with a change of the placement in the slot map. A node keeps an unassigned
-// replica, with its vote and its log, until the shard's leader has replaced it, because
-// acknowledged writes may be on no other disk. Only then is the replica deleted, and it never
-// returns (see core.Replicas.Forget). A leaving node is removed from the map when it has no
-// replicas left.
-
+// serveMember tells the calling node whether its replica is still a Raft member of a shard. The
+// request names the shard and the replica's incarnation (life). The reply is 1 for a member and 0
+// otherwise. It is empty if this node cannot tell, because it is not the shard's serving leader.
 func (rm *Removal) serveMember(from string, req, dst []byte) []byte {
 	if len(req) != 4 {
 		return dst
@@ -101,15 +107,19 @@ func (rm *Removal) ReleasedGroups(m *slots.Map) map[uint32]bool {
 	free, self := map[uint32]bool{}, rm.n.Identity()
 	for id := range self.Groups {
 		if id != core.ControlGroup && !rm.replicas.ShouldHave(&self, m, id) {
-			free[id] = rm.letsGo(m, id, self.Life(id))
+			free[id] = rm.isReleased(m, id, self.Life(id))
 		}
 	}
 	return free
 }
 
-// letsGo reports whether a shard no longer needs the local replica. That is always true for a
-// deleted shard and, in plain mode, for the first shard and the control group.
-func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
+// isReleased reports whether a shard no longer needs the local replica, which the map has already
+// unassigned. It asks the shard's leader, unless the shard was deleted.
+//
+// In plain mode, every node has a replica of the first shard and of the control group. These need
+// no question either, because the order is reversed for them: the map drops a node only after it
+// has lost its vote (see advanceRemoval in package placement).
+func (rm *Removal) isReleased(m *slots.Map, group uint32, life int) bool {
 	mg := m.Groups[group]
 	if rm.n.IsFirstShard(group) || group == core.ControlGroup && !rm.n.ClusterMode() || mg == nil && m.Cluster != "" {
 		return true
@@ -214,7 +224,7 @@ func (rm *Removal) vacate(ctx context.Context, l *slots.Leave) error {
 		if l.OneServer = true; l.Keep && !rules.OrFirst(m.Level).Has(rules.Shards) {
 			return fmt.Errorf("this server has feature level %d, but draining nodes requires %d", rules.OrFirst(m.Level), rules.Shards)
 		}
-		if err := rm.maySpare(m, l.Node); err != nil && l.By == "" {
+		if err := rm.checkRemovable(m, l.Node); err != nil && l.By == "" {
 			return err
 		}
 	}
@@ -225,16 +235,16 @@ func (rm *Removal) vacate(ctx context.Context, l *slots.Leave) error {
 		m := rm.n.Map()
 		node := m.Nodes[l.Node]
 		// A removed node may never receive the map that removes it.
-		return node == nil || l.Keep && (node.Drained || rm.spares(ctx, m, l.Node)) || l.Node == rm.n.ID() && rm.n.Removed() || rm.n.Stopping()
+		return node == nil || l.Keep && (node.Drained || rm.isDrainedPlain(ctx, m, l.Node)) || l.Node == rm.n.ID() && rm.n.Removed() || rm.n.Stopping()
 	}) || rm.n.Stopping() {
 		return fmt.Errorf("TRYAGAIN node %s is leaving: its replicas are still being copied to other nodes. %s", l.Node, rm.placement.Redundancy().Reason)
 	}
 	return nil
 }
 
-// spares reports whether a plain-mode node is fully drained: it has only a non-voting replica of
+// isDrainedPlain reports whether a plain-mode node is fully drained: it has only a non-voting replica of
 // the first shard, for its own clients.
-func (rm *Removal) spares(ctx context.Context, m *slots.Map, id string) bool {
+func (rm *Removal) isDrainedPlain(ctx context.Context, m *slots.Map, id string) bool {
 	g := rm.n.Replica(core.PlainGroup)
 	if rm.n.ClusterMode() || g == nil || !placement.HasOnlyFirstShard(m, id) ||
 		slices.ContainsFunc(g.Members(), func(s raft.Server) bool { return string(s.ID) == id && s.Suffrage == raft.Voter }) {
@@ -293,13 +303,13 @@ func (rm *Removal) Reset(ctx context.Context) error {
 		}
 	default: // A new node has replaced this one.
 		for id := range self.Groups {
-			if id != core.ControlGroup && !core.Poll(ctx, func() bool { return rm.letsGo(rm.n.Map(), id, self.Life(id)) }) {
+			if id != core.ControlGroup && !core.Poll(ctx, func() bool { return rm.isReleased(rm.n.Map(), id, self.Life(id)) }) {
 				return fmt.Errorf("TRYAGAIN this node is still a voter in shard %d", id)
 			}
 		}
 	}
-	// Take no slots. Clients of the old cluster may still write here, and those writes would be
-	// lost.
+	// Take no slots. Otherwise, this node would acknowledge writes from clients of the old cluster,
+	// and that cluster would never see them.
 	return rm.beginAlone(datadir.NewID(), nil)
 }
 
@@ -325,8 +335,9 @@ func (rm *Removal) beginAlone(id string, own []slots.Range) error {
 	return rm.join.restart(next)
 }
 
-// maySpare returns an error if a plain-mode server cannot do without a node's replicas.
-func (rm *Removal) maySpare(m *slots.Map, id string) error {
+// checkRemovable returns an error if a plain-mode server with several shards would have only two
+// nodes with data left. The shards after the first would then need both nodes for a majority.
+func (rm *Removal) checkRemovable(m *slots.Map, id string) error {
 	if node := m.Nodes[id]; m.Sharded() && node != nil && !node.Witness && !node.Leaving && m.DataNodes(id) == 2 {
 		return errors.New(migration.PairHasOneShard + `. Add another node first, or merge the shards with "quorate cluster shards 1"`)
 	}

@@ -47,7 +47,7 @@ func (rm *Removal) RemoveMember(ctx context.Context, id string) error {
 	case id == rm.n.ID() && !node.Sentinel(), id != rm.n.ID() && (!node.Failed || rm.n.Mux.Up(id)):
 		return ErrNodeThere
 	}
-	if err := rm.maySpare(m, id); err != nil {
+	if err := rm.checkRemovable(m, id); err != nil {
 		return err
 	}
 	var err error

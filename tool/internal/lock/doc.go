@@ -1,14 +1,15 @@
 // Package lock runs a program while it holds a lease, for "quorate lock".
 //
 // A lease does not expire sooner than its TTL after the last successful renewal was sent. The
-// program is killed a tenth earlier, to allow for clock drift. supervise.go enforces that deadline
-// and never waits for the network. lease.go and wait.go send the commands, through server.go.
+// program is killed a tenth of the TTL earlier, to allow for clock drift. supervise.go enforces that
+// deadline and never waits for the network. lease.go and wait.go send the commands, through
+// server.go.
 //
 // The program stays in the caller's process group, as it does under flock:
 //
 //	quorate lock        renews the lease (process.go)
 //	  witness           reveals which signals the whole group has received (signals.go)
-//	  watchdog          leaves the session, and kills at the deadline (watchdog.go)
+//	  watchdog          starts the program, leaves the session, kills at the deadline (watchdog.go)
 //	    program         is found by ancestry, with all its descendants (tree.go)
 //
 // The kernel thus handles the terminal and job control, and no code here refers to either. The

@@ -37,7 +37,7 @@ func (g *generator) below(n int64) int64 {
 	return int64(hi)
 }
 
-// fork returns an independent generator for each n.
+// fork derives a different generator for each n. The one for 0 is a copy of g.
 func (g *generator) fork(n int) generator { return generator{g.state + uint64(n)*goldenStep, g.step} }
 
 func mix(z uint64) uint64 {
