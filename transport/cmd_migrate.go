@@ -30,7 +30,11 @@ func migrateCommand() *Command {
 		Summary: "Moves keys to another server.",
 		Differs: "The command does not block other clients. If a key changes before it is " +
 			"deleted from the source, it is sent again with `REPLACE`. After five attempts, " +
-			"the reply is `TRYAGAIN` and the key remains on the source.\n" +
+			"the reply is `TRYAGAIN` and the key remains on the source. The target may keep an earlier " +
+			"value.\n" +
+			"In `MULTI`, it runs after the data commands. `EXEC` therefore replies `EXECABORT` if a " +
+			"later command writes one of its keys, or reads one that it deletes. That check does " +
+			"not cover keys that a script has not declared.\n" +
 			"If the target rejects `AUTH` or `SELECT`, the command fails before it sends any " +
 			"key.\n" +
 			"Each call opens a new connection.\n" +

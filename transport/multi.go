@@ -179,6 +179,11 @@ func execTx(s *Session, args [][]byte) {
 		s.executeWrapped(&tx)
 		return
 	}
+	if tx.usesMigratedKeys() {
+		s.unwatchLater()
+		s.Error(errUsedAfterMigrate)
+		return
+	}
 	if tx.isolator() != nil {
 		s.executeIsolated(tx)
 		return
