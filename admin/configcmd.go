@@ -23,8 +23,8 @@ func (a *Admin) configCommand() *transport.Command {
 				"notice a difference between nodes. The [configuration " +
 				"reference](configuration.md) gives the scope of each directive. At the next " +
 				"start, such cluster-wide values take precedence over `redis.conf`.\n" +
-				"A value is limited to 64 KiB, as are the name and rules of one user. All users " +
-				"together are limited to 4 MiB.\n" +
+				"With several nodes, a value is limited to 64 KiB, as are the name and rules of one " +
+				"user. All users together are limited to 4 MiB.\n" +
 				"`GET` returns empty values for `masterauth`, `masteruser`, `requirepass` and key " +
 				"passphrases to a user who may not run `CONFIG SET`. On a server that is " +
 				"controlled by an operator program (`CLIENT OPERATOR-TERM`), file system paths are " +

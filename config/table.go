@@ -411,8 +411,8 @@ var table = []directive{
 			"milliseconds. 0 disables latency monitoring."},
 
 	// Memory.
-	{name: "maxmemory", def: "0", differs: "`used_memory` is an estimate that is identical on all replicas (within 20% of the heap " +
-		"size in tests, plus 16 bytes for each key). It excludes garbage and the cache of the Raft log. The `GOMEMLIMIT` " +
+	{name: "maxmemory", def: "0", differs: "`used_memory` is an estimate that is identical on all replicas. " +
+		"It excludes garbage and the cache of the Raft log. The `GOMEMLIMIT` " +
 		"environment variable overrides when garbage is collected.\n" +
 		"Keys are evicted when a log entry is built and before a read, so a pipeline may start " +
 		"evicting up to about one entry's size early. Eviction follows `maxmemory-policy` across " +
