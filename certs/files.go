@@ -46,7 +46,7 @@ func (id Identity) Load() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("private key %s: %w", id.KeyFile, err)
 	}
-	cert, err := tls.X509KeyPair(certificates(chain), key)
+	cert, err := tls.X509KeyPair(certificates(chain, serverAuth, clientAuth), key)
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", id.CertFile, id.KeyFile, err)
 	}
@@ -59,39 +59,59 @@ type Trust struct {
 	Dir  string // A directory of such files.
 }
 
-// Load reads the CA certificates. If neither File nor Dir is set, it returns the system's CAs.
+// Load reads the CAs that are trusted for servers' certificates. If neither File nor Dir is set, it
+// returns the system's CAs.
 func (t Trust) Load() (*x509.CertPool, error) {
+	cas, err := t.load()
+	return cas.servers, err
+}
+
+// pools holds the CAs for verifying servers and those for verifying clients. They differ only if a
+// file has trust settings (pemfile.go).
+type pools struct{ servers, clients *x509.CertPool }
+
+func emptyPools() pools { return pools{x509.NewCertPool(), x509.NewCertPool()} }
+
+// add adds the CAs of a PEM file, and reports whether it has any.
+func (p pools) add(text []byte) bool {
+	forServers := p.servers.AppendCertsFromPEM(certificates(text, serverAuth))
+	forClients := p.clients.AppendCertsFromPEM(certificates(text, clientAuth))
+	return forServers || forClients
+}
+
+func (t Trust) load() (pools, error) {
 	if t.File == "" && t.Dir == "" {
-		return x509.SystemCertPool()
+		system, err := x509.SystemCertPool()
+		return pools{system, system}, err
 	}
-	pool := x509.NewCertPool()
+	cas := emptyPools()
 	if t.File != "" {
 		text, err := descriptors.ReadFile(t.File)
 		if err != nil {
-			return nil, fmt.Errorf("CA certificates: %w", err)
+			return pools{}, fmt.Errorf("CA certificates: %w", err)
 		}
-		if !pool.AppendCertsFromPEM(certificates(text)) {
-			return nil, fmt.Errorf("%s has no certificate in PEM form", t.File)
+		if !cas.add(text) {
+			return pools{}, fmt.Errorf("%s has no certificate in PEM form", t.File)
 		}
 	}
 	if t.Dir == "" {
-		return pool, nil
+		return cas, nil
 	}
 	names, err := descriptors.ReadDir(t.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("CA certificates: %w", err)
+		return pools{}, fmt.Errorf("CA certificates: %w", err)
 	}
 	found := t.File != ""
 	for _, n := range names {
 		text, err := descriptors.ReadFile(filepath.Join(t.Dir, n.Name()))
-		if err == nil && pool.AppendCertsFromPEM(certificates(text)) {
+		if err == nil && cas.add(text) {
 			found = true // Files without certificates are ignored.
 		}
 	}
 	if !found {
-		return nil, fmt.Errorf("%s has no file with a certificate in PEM form", t.Dir)
+		return pools{}, fmt.Errorf("%s has no file with a certificate in PEM form", t.Dir)
 	}
-	return pool, nil
+	return cas, nil
 }
 
 // Client returns a TLS configuration for outgoing connections. It always verifies the server's

@@ -36,7 +36,7 @@ type Keeper struct {
 // contents is the result of loading the files once.
 type contents struct {
 	server, client *tls.Certificate
-	cas            *x509.CertPool
+	cas            pools
 }
 
 // Open loads the files into a new Keeper.
@@ -82,7 +82,7 @@ func (k *Keeper) Refresh() (changed bool, err error) {
 
 func (o Options) load() (c *contents, err error) {
 	if o == (Options{}) {
-		return &contents{cas: x509.NewCertPool()}, nil // TLS is off, so no CA is trusted.
+		return &contents{cas: emptyPools()}, nil // TLS is off, so no CA is trusted.
 	}
 	c = &contents{}
 	if c.server, err = o.Server.Load(); err != nil {
@@ -94,7 +94,7 @@ func (o Options) load() (c *contents, err error) {
 	if c.client == nil {
 		c.client = c.server
 	}
-	c.cas, err = o.Trust.Load()
+	c.cas, err = o.Trust.load()
 	return c, err
 }
 
@@ -129,22 +129,22 @@ func (k *Keeper) Server() *tls.Certificate { return k.current.Load().server }
 // Client returns the certificate to present to other servers, or nil.
 func (k *Keeper) Client() *tls.Certificate { return k.current.Load().client }
 
-// CAs returns the CAs against which peers' certificates are verified.
-func (k *Keeper) CAs() *x509.CertPool { return k.current.Load().cas }
+// CAs returns the CAs against which the certificates of other servers and nodes are verified.
+func (k *Keeper) CAs() *x509.CertPool { return k.current.Load().cas.servers }
 
 // Ends returns the expiry times of the server certificate and of a separate client certificate. A
 // time is zero if there is no such certificate.
 func (k *Keeper) Ends() (server, client time.Time) {
 	c := k.current.Load()
-	server = c.expiry(c.server)
+	server = expiry(c.server, c.cas.servers)
 	if c.client != c.server {
-		client = c.expiry(c.client)
+		client = expiry(c.client, c.cas.clients)
 	}
 	return server, client
 }
 
 // expiry returns when cert, or a certificate in its chain, expires.
-func (c *contents) expiry(cert *tls.Certificate) (end time.Time) {
+func expiry(cert *tls.Certificate, cas *x509.CertPool) (end time.Time) {
 	if cert == nil {
 		return end
 	}
@@ -154,7 +154,7 @@ func (c *contents) expiry(cert *tls.Certificate) (end time.Time) {
 			intermediates.AddCert(issuer)
 		}
 	}
-	chains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: c.cas, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	chains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: cas, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil { // It has expired, or only peers trust its CA.
 		return cert.Leaf.NotAfter
 	}

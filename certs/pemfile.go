@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/asn1"
 	"encoding/pem"
+	"slices"
 )
 
 // This file converts PEM files that OpenSSL accepts but crypto/tls does not: those with a byte
@@ -16,12 +17,16 @@ type certAux struct {
 	Reject []asn1.ObjectIdentifier `asn1:"optional,tag:0"`
 }
 
-// tlsPurposes are the OIDs of serverAuth, clientAuth and anyExtendedKeyUsage.
-var tlsPurposes = []asn1.ObjectIdentifier{{1, 3, 6, 1, 5, 5, 7, 3, 1}, {1, 3, 6, 1, 5, 5, 7, 3, 2}, {2, 5, 29, 37, 0}}
+// These are the OIDs of the purposes in trust settings.
+var (
+	serverAuth = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 1}
+	clientAuth = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 2}
+	anyPurpose = asn1.ObjectIdentifier{2, 5, 29, 37, 0}
+)
 
 // certificates returns the certificates of a PEM file in the form that crypto/tls reads. It omits
-// those whose trust settings exclude TLS.
-func certificates(text []byte) []byte {
+// those whose trust settings allow none of the purposes.
+func certificates(text []byte, purposes ...asn1.ObjectIdentifier) []byte {
 	var out []byte
 	text = stripBOMs(text)
 	for {
@@ -37,7 +42,8 @@ func certificates(text []byte) []byte {
 		case "TRUSTED CERTIFICATE":
 			var cert asn1.RawValue
 			more, err := asn1.Unmarshal(der, &cert)
-			if err != nil || !trusted(more) {
+			allows := func(purpose asn1.ObjectIdentifier) bool { return trusted(more, purpose) }
+			if err != nil || !slices.ContainsFunc(purposes, allows) {
 				continue
 			}
 			der = cert.FullBytes
@@ -48,9 +54,9 @@ func certificates(text []byte) []byte {
 	}
 }
 
-// trusted reports whether the trust settings in aux allow TLS. They must reject none of
-// tlsPurposes, and include one of them if they list any trusted purposes.
-func trusted(aux []byte) bool {
+// trusted reports whether the trust settings in aux allow a purpose. They must not reject it, and
+// must include it if they list any trusted purposes.
+func trusted(aux []byte, purpose asn1.ObjectIdentifier) bool {
 	if len(aux) == 0 {
 		return true
 	}
@@ -59,14 +65,7 @@ func trusted(aux []byte) bool {
 		return false
 	}
 	names := func(list []asn1.ObjectIdentifier) bool {
-		for _, id := range list {
-			for _, use := range tlsPurposes {
-				if id.Equal(use) {
-					return true
-				}
-			}
-		}
-		return false
+		return slices.ContainsFunc(list, purpose.Equal) || slices.ContainsFunc(list, anyPurpose.Equal)
 	}
 	return !names(a.Reject) && (len(a.Trust) == 0 || names(a.Trust))
 }

@@ -47,7 +47,7 @@ func (k *Keeper) Config(p Policy) (*tls.Config, error) {
 	if now.server == nil {
 		return nil, errNoCert
 	}
-	c := &tls.Config{Certificates: []tls.Certificate{*now.server}, ClientCAs: now.cas, SessionTicketsDisabled: !p.Sessions,
+	c := &tls.Config{Certificates: []tls.Certificate{*now.server}, ClientCAs: now.cas.clients, SessionTicketsDisabled: !p.Sessions,
 		DynamicRecordSizingDisabled: true} // Small records help browsers, but each costs a system call.
 	var err error
 	if c.MinVersion, c.MaxVersion, err = protocols(p.Protocols); err != nil {
