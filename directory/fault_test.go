@@ -1,6 +1,8 @@
 package directory
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -130,8 +132,33 @@ func TestSilentServerIsLeftAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if asked.Load() > 6 || served.Load() != n {
+	// Each login that waits for the silent server connects to it twice.
+	if asked.Load() > 2*6 || served.Load() != n {
 		t.Errorf("the silent server was asked %d times, the other %d", asked.Load(), served.Load())
+	}
+}
+
+// TestStalledUser checks that other users can log in after the server has left one user's bind
+// unanswered. Without a service account, that bind is the first request of the login.
+func TestStalledUser(t *testing.T) {
+	t.Parallel()
+	url := serve(t, func(c net.Conn) {
+		for {
+			p, err := ber.ReadPacket(c)
+			if err != nil {
+				return
+			}
+			if id, _ := p.Children[0].Value.(int64); !bytes.Contains(p.Bytes(), []byte("stalled")) {
+				_, _ = c.Write(message(id, ldap.ApplicationBindResponse, ldap.LDAPResultSuccess))
+			}
+		}
+	})
+	d := open(t, Config{Servers: []string{url}, UserDN: "uid=%u,dc=x", Timeout: 3 * time.Second})
+	if _, err := d.Authenticate(t.Context(), "stalled", "red"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("the stalled user gets %v, want a timeout", err)
+	}
+	if _, err := d.Authenticate(t.Context(), "alice", "red"); err != nil {
+		t.Errorf("another user gets %v", err)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	ber "github.com/go-asn1-ber/asn1-ber"
 	"github.com/go-ldap/ldap/v3"
@@ -65,7 +67,7 @@ type attempt struct {
 	onStep          func(Step, string) // Called after each successful step.
 	earlierFailures string             // Why the preceding servers failed or were skipped.
 	rejection       string             // The reason for ErrWrong.
-	answered        bool               // The server has answered a bind or search.
+	answered        atomic.Bool        // The server has answered a bind or search.
 
 	link        *link
 	conn        *ldap.Conn
@@ -82,7 +84,7 @@ func (a *attempt) run(ctx context.Context) (groups []string, err error) {
 			return err
 		}
 		c := code(err)
-		return &Failure{Step: step, Server: a.server.url.String(), Err: a.link.explain(ctx, err), silent: !a.answered,
+		return &Failure{Step: step, Server: a.server.url.String(), Err: a.link.explain(ctx, err), silent: !a.answered.Load(),
 			tryNext: a.link.failed() || c == ldap.LDAPResultBusy || c == ldap.LDAPResultUnavailable}
 	}
 	if a.link, a.conn, err = a.server.connect(ctx, a.conf); err != nil {
@@ -102,6 +104,8 @@ func (a *attempt) run(ctx context.Context) (groups []string, err error) {
 	a.onStep(step, a.dn)
 	step = Password
 	if !a.skipPassword {
+		// The check ends with ctx, which the caller cancels.
+		defer time.AfterFunc(a.conf.Timeout/2, func() { a.checkServer(ctx) }).Stop()
 		if err := a.bindUser(); err != nil {
 			return nil, fail(err)
 		}
@@ -143,8 +147,27 @@ func (a *attempt) rebindService() error {
 func (a *attempt) bind(dn, password string) error {
 	a.link.resetReadLimit()
 	err := a.conn.Bind(dn, password)
-	a.answered = a.answered || err == nil || code(err) != noResultCode
+	a.noteAnswer(err)
 	return err
+}
+
+// noteAnswer records whether a request that ended with err got a response.
+func (a *attempt) noteAnswer(err error) {
+	if err == nil || code(err) != noResultCode {
+		a.answered.Store(true)
+	}
+}
+
+// checkServer tells a silent server from one that delays only this user's bind, for example to wait
+// for a second factor. It binds anonymously on another connection. A refusal is an answer too.
+func (a *attempt) checkServer(ctx context.Context) {
+	if a.answered.Load() {
+		return
+	}
+	if l, conn, err := a.server.connect(ctx, a.conf); err == nil {
+		defer l.end(conn)
+		a.noteAnswer(conn.UnauthenticatedBind(""))
+	}
 }
 
 // find sets the user's DN.
@@ -230,7 +253,7 @@ func (a *attempt) search(s Search, filter string, most int, attribute string) ([
 	a.link.resetReadLimit()
 	r, err := a.conn.Search(ldap.NewSearchRequest(s.Base, scopes[s.Scope], ldap.NeverDerefAliases, most, int(a.conf.Timeout.Seconds())+1, false,
 		filter, []string{attribute}, nil))
-	a.answered = a.answered || err == nil || code(err) != noResultCode
+	a.noteAnswer(err)
 	if err != nil {
 		return nil, explainReferral(err)
 	}

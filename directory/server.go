@@ -15,7 +15,8 @@ import (
 // others still skip it.
 //
 // A server that has answered part of a login is not skipped. Otherwise one user with a slow query
-// could make all other logins fail.
+// could make all other logins fail. If the user's own bind is the first request and is slow, an
+// anonymous bind shows whether the server answers (attempt.checkServer).
 
 const (
 	minBackoff = time.Second
