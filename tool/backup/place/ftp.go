@@ -347,5 +347,12 @@ func (f *ftpFile) abort(ctx context.Context) error {
 	if f.stream != nil {
 		f.stream.stop()
 	}
-	return f.d.remove(ctx, f.temp)
+	err := f.replace.restoreOld(func(old string) error {
+		err := f.d.do(ctx, func(on *ftpConn) error { return on.Rename(old, f.d.file(on, f.name)) })
+		if isFileUnavailable(err) {
+			return nil
+		}
+		return err
+	})
+	return errors.Join(err, f.d.remove(ctx, f.temp))
 }

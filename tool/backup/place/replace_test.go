@@ -2,6 +2,8 @@ package place
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"io"
 	"os"
 	"path"
@@ -18,19 +20,7 @@ func TestRefusedRename(t *testing.T) {
 		_, err := os.Stat(to)
 		return err == nil || broken.Load() && strings.HasPrefix(path.Ext(from), ".partial-")
 	}
-	ftpURL := (&ftpServer{refusesRename: refuses}).url(t, false)
-	sftpURL, _ := startSFTPWith(t, newSigner(t), func(c io.ReadWriteCloser) io.ReadWriteCloser {
-		return &intercepted{ReadWriteCloser: noPosixRename{c}, see: func(packet []byte) {
-			const sftpRename = 18
-			if packet[0] != sftpRename {
-				return
-			}
-			if from := requestPath(packet); refuses(string(from), string(packet[13+len(from):])) {
-				packet[0] = sftpExtended
-			}
-		}}
-	})
-	for _, text := range []string{ftpURL, sftpURL} {
+	for _, text := range startRefusing(t, refuses) {
 		p := open(t, text)
 		broken.Store(false)
 		write(t, p, "file", []byte("first"))
@@ -43,6 +33,59 @@ func TestRefusedRename(t *testing.T) {
 			t.Errorf("%s contains %v, want only the second file: %v", text, files, err)
 		}
 	}
+}
+
+// TestCanceledReplacement cancels an upload when the old file has been moved away, and the new one
+// is not yet in its place.
+func TestCanceledReplacement(t *testing.T) {
+	var interrupt atomic.Pointer[func()]
+	refuses := func(from, to string) bool {
+		if _, err := os.Stat(from + ".old"); err == nil {
+			(*interrupt.Load())()
+			return true
+		}
+		_, err := os.Stat(to)
+		return err == nil
+	}
+	for _, text := range startRefusing(t, refuses) {
+		p := open(t, text)
+		write(t, p, "file", []byte("first"))
+		ctx, cancel := context.WithCancel(t.Context())
+		w, err := p.Create(ctx, "file")
+		if err != nil {
+			t.Fatal(err)
+		}
+		closed := make(chan struct{})
+		stall := func() { cancel(); <-closed }
+		interrupt.Store(&stall)
+		_, _ = w.Write([]byte("second")) // Close returns any error.
+		err = w.Close()
+		close(closed)
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: the upload ends with %v", text, err)
+		}
+		files, err := p.List(t.Context())
+		if len(files) != 1 || files[0].Name != "file" || string(read(t, p, "file", 0)) != "first" {
+			t.Errorf("%s contains %v, want only the first file: %v", text, files, err)
+		}
+	}
+}
+
+// startRefusing returns the URLs of an FTP and an SFTP server that refuse some renames.
+func startRefusing(t *testing.T, refuses func(from, to string) bool) []string {
+	ftpURL := (&ftpServer{refusesRename: refuses}).url(t, false)
+	sftpURL, _ := startSFTPWith(t, newSigner(t), func(c io.ReadWriteCloser) io.ReadWriteCloser {
+		return &intercepted{ReadWriteCloser: noPosixRename{c}, see: func(packet []byte) {
+			const sftpRename = 18
+			if packet[0] != sftpRename {
+				return
+			}
+			if from := requestPath(packet); refuses(string(from), string(packet[13+len(from):])) {
+				packet[0] = sftpExtended
+			}
+		}}
+	})
+	return []string{ftpURL, sftpURL}
 }
 
 // noPosixRename hides an SFTP server's extension for atomic renames.

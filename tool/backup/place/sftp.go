@@ -352,7 +352,14 @@ func (u *remoteFile) abort(ctx context.Context) error {
 	if u.f == nil {
 		return nil // The file was never opened.
 	}
-	return u.r.do(ctx, func(on *session) error {
+	err := u.replace.restoreOld(func(old string) error {
+		err := u.r.do(ctx, func(on *session) error { return on.Rename(old, u.path) })
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+	return errors.Join(err, u.r.do(ctx, func(on *session) error {
 		if u.on == on {
 			_ = u.f.Close() // The file is deleted next.
 		}
@@ -360,5 +367,5 @@ func (u *remoteFile) abort(ctx context.Context) error {
 			return err
 		}
 		return nil
-	})
+	}))
 }
