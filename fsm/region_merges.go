@@ -47,7 +47,13 @@ func (h marksHost) Changed(name []byte) {
 	h.m.Transfer.copyAgain(keyspace.Aside, name)
 }
 
+// Run ignores this region's limit for the length of strings. The other region has accepted the
+// write, and a patch that fails halfway cannot be undone.
 func (h marksHost) Run(db int, args [][]byte) bool {
+	if limit := &h.m.ks.Limits.ProtoMaxBulkLen; h.m.runs.Has(rules.UnlimitedPatches) {
+		defer func(own int) { *limit = own }(*limit)
+		*limit = keyspace.MaxString
+	}
 	return h.arriving.runAll(0, []Op{{Cmd: findWrite(args), Args: args, DB: db, Slot: -1}})
 }
 

@@ -495,3 +495,24 @@ func TestUntidyWhilePurged(t *testing.T) {
 		t.Errorf("%d keys and marks weren't purged", n)
 	}
 }
+
+// TestPatchAboveLocalLimit sends a region two commands, of which the second exceeds its
+// proto-max-bulk-len. The region then writes to the key before it can fetch a copy of the slot.
+func TestPatchAboveLocalLimit(t *testing.T) {
+	w := newWriters(t, 3)
+	source, limited := w.all[0], w.all[1]
+	source.doWords("SETRANGE k 20000 x")
+	w.sync(false)
+	source.apply(0, Limit("proto-max-bulk-len", 16<<20))
+	source.apply(0, source.op("APPEND", "k", "a"), source.op("SETRANGE", "k", "100000", "z"))
+	a := askPair(source, &pieces.Question{Kind: pieces.Pieces, Slots: pieces.AllSlots(), After: w.after[[2]int{0, 1}]})
+	takeIn(limited, func(in *Arrival) error { return in.Pieces(pointers(a.Pieces), true) })
+	limited.now += 5000
+	limited.doWords("SETRANGE k 0 b")
+	w.send(1, 2)
+	w.sync(false)
+	w.mustBeEqual("after the patch")
+	if got := limited.doWords("SETRANGE k 100000 c"); !strings.Contains(got, "proto-max-bulk-len") {
+		t.Errorf("the limit no longer applies to clients: %q", got)
+	}
+}

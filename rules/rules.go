@@ -350,6 +350,10 @@ const (
 	// LatestFieldExpiry extends LatestExpiry to the commands that set the expiry of hash fields.
 	LatestFieldExpiry Level = 8
 
+	// UnlimitedPatches exempts the commands that replay another region's write in an active-active
+	// database from proto-max-bulk-len. Before, a lower limit could leave a string partly changed.
+	UnlimitedPatches Level = 8
+
 	// OnceDatabases lets ONCE use a transferred key of another database, as COPY does.
 	OnceDatabases Level = 8
 
