@@ -48,6 +48,9 @@ func parseLocation(arg string) (string, error) {
 }
 
 // hasPassword reports whether the URL scheme://rest contains a password.
+//
+// It misses a password of digits followed by an unescaped slash: ftp://ann:123/abc@vault is also a
+// valid URL with host ann and port 123, and package place reads it that way.
 func hasPassword(scheme, rest string) bool {
 	host, path := rest, ""
 	if end := strings.IndexAny(rest, "/?"); end >= 0 {

@@ -122,6 +122,10 @@ func (s *session) stream(ctx context.Context) error {
 
 // commitBatch commits a batch and counts its failures. The other server sends only commands that it
 // has executed, so each failure means that the data may differ.
+//
+// The count is a lower bound. Only the replies show which commands have failed, and they are lost
+// if the entry commits while this node loses its leadership or crashes. The same can happen before
+// the second entry records the count. Unlike a chunk of a load, a batch cannot safely run again.
 func (s *session) commitBatch(ctx context.Context, next fsm.Following, b *batch) error {
 	before := next.Failed
 	next.Failed += int64(len(b.failures))

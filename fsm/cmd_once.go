@@ -206,6 +206,10 @@ func onceName(args [][]byte) []byte {
 }
 
 // digest returns a hash of the database and the commands, which detects the reuse of an ID.
+//
+// It is the same for a command and for a transaction of only that command. A client that uses one
+// ID for both gets the stored reply in the form of the first. The hash cannot change, because
+// stored replies outlive upgrades and are replicated to regions that run earlier releases.
 func (o *onceRequest) digest(db int) []byte {
 	h := sha256.New()
 	var n [8]byte
@@ -234,6 +238,9 @@ const (
 )
 
 // replyStored writes the reply in the record b, or an error if its digest differs from sum.
+//
+// If the retry uses another RESP version, the reply can differ from the command's own in that
+// version. A RESP2 reply is sent unchanged, and resp.Downgrade converts a RESP3 reply.
 func (o *onceRequest) replyStored(c *frame, b, sum []byte) {
 	switch {
 	case len(b) <= onceSum || !bytes.Equal(b[:onceSum], sum):

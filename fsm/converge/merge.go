@@ -26,7 +26,9 @@ type merger struct {
 //
 // It returns false if a value is invalid, or a patch fails or does not match the local version. The
 // caller must then fetch a copy of the slot. The metadata is unchanged in that case, but patch
-// commands that ran before a failing one are not undone.
+// commands that ran before a failing one are not undone. The copy repairs that, unless this region
+// first writes to the key: other regions would replay that write on a different value. Host.Run
+// must therefore not refuse a command because of local settings (rules.UnlimitedPatches).
 func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []byte, d Deed)) bool {
 	for i := range b.records {
 		if rec := &b.records[i]; !rec.isApplicable(m.Own, s.Level) || rec.kind == patchedKey && !s.open(rec.db, rec.name).matchesPatch(rec) {
@@ -35,7 +37,7 @@ func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []
 	}
 	for i := range b.records {
 		if rec := &b.records[i]; slices.ContainsFunc(rec.commands, func(words [][]byte) bool { return !s.Run(rec.db, words) }) {
-			return false // The slot copy will replace the partly patched value.
+			return false
 		}
 	}
 	t := merger{s, m, tidy}

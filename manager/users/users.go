@@ -145,6 +145,9 @@ func (e Editor) ChangeUser(ctx context.Context, id int, password string, edit fu
 
 // checkOwnName refuses the name of a user inherited from an adopted server. The Keeper would
 // overwrite that user, either now or when the caller is granted access to the database.
+//
+// It applies only to users who rename themselves. A caller who manages users may replace an
+// inherited user with a cluster user.
 func (e Editor) checkOwnName(ctx context.Context, s *state.State, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, propagationTimeout) // other changes are waiting
 	defer cancel()

@@ -151,6 +151,9 @@ func Open(text string, o Options) (*Place, error) {
 }
 
 // parse parses a URL. Its errors never include text that could be a password.
+//
+// In ftp://ann:123/abc@vault, it reads ann as the host and 123 as the port, as the standard
+// requires. Shown and Secret therefore do not recognize such an unescaped password.
 func parse(text string) (*url.URL, error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	host, path := rest, ""
