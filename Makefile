@@ -10,7 +10,7 @@ export GOFLAGS := $(filter-out -trimpath,$(GOFLAGS)) -trimpath
 HOOKS := -tags=hooks
 
 # There are two builds, which share no compiled packages. "make build", packages, images and
-# benchmarks use the profile default.pgo, which makes the server about 10% faster. The quick start
+# benchmarks use the profile default.pgo, which makes the server faster. The quick start
 # and the targets below use the quick build of scripts/goflags.sh. After the quick start, the tests
 # compile again only those packages of this module that depend on HOOKS. They omit version control
 # information, which needs git.
