@@ -57,3 +57,14 @@ func TestBeforeEntryOfLaggingFollower(t *testing.T) {
 		t.Errorf("got %+v, %v, want the entries 89 and 90", m, err)
 	}
 }
+
+// A no-op has no timestamp, and no restore point precedes it in its leader's files.
+func TestBeforeNoOp(t *testing.T) {
+	records, list := logUpTo(t, 100, 100)
+	files := memory{}
+	putLog(t, files, 1, 1, records)
+	putLog(t, files, 1, 2, []archive.Record{{Index: 101, Term: 2}, {At: crashed + 1000, Index: 101}})
+	if got, err := restoredList(t, files, Wish{Group: 1, Before: 101}); err != nil || !slices.Equal(got, list) {
+		t.Errorf("got %d writes, %v, want %d", len(got), err, len(list))
+	}
+}

@@ -1,6 +1,7 @@
 package moment
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -102,5 +103,5 @@ func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64
 			return at, err
 		}
 	}
-	return max(at, before), nil
+	return cmp.Or(max(at, before), after), nil // A no-op has no timestamp.
 }
