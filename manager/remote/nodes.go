@@ -39,7 +39,7 @@ func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent 
 	err = c.awaitDrain(ctx, node, percent, func(v *View) bool {
 		why, moving := []string{}, false
 		for _, d := range v.Databases {
-			if v.has(node, d.ID) {
+			if v.has(node, d.ID) || v.hasEndpoint(node, d) {
 				failed := v.failedServers(d)
 				outage := d.unavailable() && d.Status != "pending"
 				moving = moving || d.Reason == "" || progressing.MatchString(d.Reason) && !outage && failed == ""
@@ -50,6 +50,19 @@ func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent 
 		return !moving
 	})
 	return stays, err
+}
+
+// hasEndpoint reports whether a machine is among a database's endpoints. Unlike the shards, these
+// include its witness.
+func (v *View) hasEndpoint(node int, d *Database) bool {
+	for _, e := range d.Endpoints {
+		for _, address := range e.Addresses {
+			if v.at(address, e.Offset) == node {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // failedServers describes a database's servers that do not run, each in parentheses.

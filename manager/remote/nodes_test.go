@@ -44,6 +44,17 @@ func TestMaintainWaitsForCreation(t *testing.T) {
 	}
 }
 
+// TestMaintainReportsWitness checks a member that the list of shards omits.
+func TestMaintainReportsWitness(t *testing.T) {
+	for address, want := range map[string]string{"machine-3": "db has not moved yet: no majority", "machine-2": ""} {
+		fields := fmt.Sprintf(`"status_reason":"no majority","endpoints":[{"addr":[%q]}]`, address)
+		// The repeated uid selects a database that has no shard on node 3.
+		if stays, err := maintainWith(t, `"uid":2,`+fields); err != nil || stays != want {
+			t.Errorf("witness on %s: got %q, %v", address, stays, err)
+		}
+	}
+}
+
 // maintain drains node 3, whose database moves after a few polls. Node 2 has at most one problem.
 func maintain(t *testing.T, reason string, problems ...string) (stays string, err error) {
 	return maintainWith(t, fmt.Sprintf(`"status_reason":%q`, reason), problems...)
@@ -59,7 +70,7 @@ func maintainWith(t *testing.T, fields string, problems ...string) (stays string
 		case r.URL.Path == "/v1/shards" && polls.Add(1) < 3:
 			fmt.Fprint(w, `[{"bdb_uid":1,"node_uid":"3"}]`)
 		case r.URL.Path == "/v1/nodes/status":
-			fmt.Fprintf(w, `{"2":{"problems":%q}}`, problems)
+			fmt.Fprintf(w, `{"2":{"addr":"machine-2","problems":%q},"3":{"addr":"machine-3"}}`, problems)
 		default:
 			fmt.Fprint(w, "null")
 		}
