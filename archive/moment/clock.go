@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// This file decides whether to trust an entry's timestamp. Timestamps come from the leader's own
+// clock, whereas restore points use the shared clock, the median of the nodes' clocks.
+//
 // A leader also archives the restore points that it noted as a follower. If such a point precedes
 // entries with earlier timestamps, either the follower lagged or the old leader's clock was slow.
 // Only the old leader's own restore points can tell which.

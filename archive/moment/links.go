@@ -46,8 +46,8 @@ type entryRef struct {
 	index uint64
 }
 
-// excludeCommits lowers a cut to before the transactions whose write-backs are in an entry. A restore would
-// otherwise complete them.
+// excludeCommits lowers a cut to before the transactions whose write-backs are in an entry. A
+// restore would otherwise complete them.
 func (c Cut) excludeCommits(steps map[uint32][]Step, entry entryRef) {
 	written := map[string]bool{}
 	for _, s := range steps[entry.group] {

@@ -90,7 +90,8 @@ func (a *Archive) lostCheckpoint(newest restorePoint) error {
 }
 
 // shardsAt returns the shards that owned slots at a time, according to the file with the latest
-// restore point up to then. The set is empty for files of earlier releases.
+// restore point up to then. If a follower noted that point, the set may have too many shards. It is
+// empty for files of earlier releases.
 func (a *Archive) shardsAt(ctx context.Context, at int64) (archive.ShardSet, error) {
 	var latest restorePoint
 	for _, g := range a.groups {
