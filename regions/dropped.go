@@ -20,7 +20,8 @@ import (
 
 const (
 	// maxDrops is the number of drops after which a delta loses its tags, provided that it first
-	// arrived more than starvationTimeout ago. A failover or a broken link causes one or two drops.
+	// arrived more than starvationTimeout ago. A failover, a broken link or a change of key patterns
+	// causes one or two drops.
 	maxDrops = 3
 	// dropRetention is how long a dropped delta is remembered if it does not arrive again.
 	dropRetention = 10 * time.Second

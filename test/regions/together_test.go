@@ -85,8 +85,9 @@ func (b *bank) goesOn() {
 	})
 }
 
-// TestTransactionsArriveWhole: nobody sees half of one in another region with other shards, as a copy or while all write, whatever happens to the link and the
-// leaders.
+// TestTransactionsArriveWhole checks that no reader sees part of another region's transaction, while
+// links break, key patterns change and nodes restart. It assumes that no transaction reaches the
+// limits under "Partly visible transactions" in docs/active-active.md.
 func TestTransactionsArriveWhole(t *testing.T) {
 	t.Parallel()
 	eu, us := pair(t, 3, 3)
