@@ -106,8 +106,8 @@ func (tr *Transfer) Misrouted(u *Unit) bool {
 
 // Swap returns an operation that swaps two databases of the shard, at most once per number.
 //
-// With several shards, SWAPDB is an operation in the log of each (slots/swap.go). The coordinator
-// may deliver it twice or late, so a shard swaps only if the number is higher than the last one.
+// With several shards, SWAPDB is an operation in the log of each (slots/swap.go). Any node may
+// deliver it, even twice or late, so a shard swaps only if the number is higher than the last one.
 func Swap(number uint64, a, b int) Op {
 	return internalOp("#swapdb", strconv.FormatUint(number, 10), strconv.Itoa(a), strconv.Itoa(b))
 }
@@ -117,7 +117,7 @@ func swapOnce(c *frame) {
 	number, err := strconv.ParseUint(string(c.Args[1]), 10, 64)
 	all := c.m.Databases.early
 	if c.m.Databases.said > 0 {
-		all = keyspace.MostDatabases // The coordinator knows the number of databases.
+		all = keyspace.MostDatabases // The client's node has checked the indexes.
 	}
 	a, b, problem := SwapArgs(c.Args[1:], all)
 	if err != nil || problem != "" {

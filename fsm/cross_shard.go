@@ -36,8 +36,9 @@ type Across struct {
 	Client int64
 	Held   uint64
 
-	// WaitersBefore is not logged either. It is zero unless the transaction contains a Pipeline, which
-	// then yields to the clients that blocked before this index in the receiving shard's log.
+	// WaitersBefore is not logged either. It is zero unless the transaction contains a Pipeline of
+	// one client's scripts. That stops once it changes an "awaited" key: one on which a client
+	// blocked before this index in the receiving shard's log.
 	WaitersBefore uint64
 }
 
@@ -57,12 +58,15 @@ type NeededKey struct {
 	// Counted keeps KeyLoans.Look from counting a hit or a miss. Releases before 0.8.0 ignore it.
 	Counted bool
 
-	// MayStay means that the key's shard could run all commands that use it, and Tied that one of them
-	// has several keys. Extents, if set, bounds the elements that they can reach. See Plan.
+	// MayStay means that the key's shard could keep the value, and run all commands that use it
+	// after the commit. Tied means that one of them has several keys, which must then all stay or
+	// all be transferred. Extents, if set, bounds the elements that the commands can reach, so that
+	// a part of the value (an "excerpt") suffices. See Plan.
 	MayStay, Tied bool
 	Extents       []Extent
 
-	// Links means that the transaction may follow the links of the value (lending_links.go).
+	// Links means that the transaction may use other keys that the value names, as a time series
+	// names the destinations of its compaction rules (lending_links.go).
 	Links bool
 }
 
@@ -124,7 +128,7 @@ type Outcome uint8
 const (
 	TxUnknown  Outcome = iota
 	TxRan              // This attempt has committed.
-	TxOver             // It was committed or aborted earlier, or has timed out.
+	TxOver             // It was decided earlier, has timed out, or has unusable keys.
 	TxUnserved         // The coordinating shard no longer serves one of its keys.
 	TxChanged          // A watched key in the coordinating shard has changed.
 	// TxAgain permits a retry. An earlier operation of the batch lacks keys or has stopped its
@@ -172,8 +176,8 @@ func (m *Machine) dumpForTx(k *NeededKey, o Offer) HeldKey {
 	return h
 }
 
-// recordAccess updates a key's LRU or LFU data, which no command does here if the value is used
-// elsewhere. now is in Unix ms.
+// recordAccess updates the LRU or LFU data of a key whose value is used elsewhere, because no
+// command looks it up here. now is in Unix ms.
 func (m *Machine) recordAccess(k *NeededKey, now int64) {
 	if !k.Touches {
 		return

@@ -59,7 +59,9 @@ func (l *KeyLoans) Answer(questions []Op, proto int, now int64, seed uint64) (re
 			return nil, false
 		}
 		if reply := w.Buf[ends[i]:]; ReplyDropped(reply) || bytes.HasPrefix(reply, []byte("-"+errTxNoMemory)) {
-			w.Error(errNoReply) // The transaction's error takes the place of the header.
+			// The transaction has replied with one error line instead of an array. The loop below
+			// skips that line as if it were the header, so add the command's own error after it.
+			w.Error(errNoReply)
 		} else if u.Ops[0].Result.Status != Answered {
 			return nil, false
 		}

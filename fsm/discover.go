@@ -56,7 +56,9 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	limit := o.Memory.Load()
 	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room, Limited: o.Limited,
 		ScriptRoom: o.ScriptRoom, Collect: o.Collect, Begin: o.Begin})
-	if !run.Exclusive && m.admitScript(&m.running.DryRuns) { // With less memory instead, it would miss keys.
+	// Under a memory limit, dry runs wait for each other. Giving each less memory instead could end
+	// it early, and it would miss keys.
+	if !run.Exclusive && m.admitScript(&m.running.DryRuns) {
 		defer m.running.DryRuns.Leave()
 	}
 	defer m.Drop()
@@ -74,7 +76,8 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 		tx = append(tx, step)
 	}
 	m.Scripting.dryRun = d
-	// A discarded reply keeps a script that may write from counting as busy.
+	// If its reply is discarded, a script that may write is not registered as running
+	// (frame.enter), so it does not make the node count as busy.
 	reply := &resp.Writer{Proto: 2, Discard: !onlyReads(steps)}
 	m.runSteps(tx, reply, NewRand(run.Seed))
 	if run.Swapped = d.swapped; d.killed {

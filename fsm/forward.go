@@ -16,11 +16,14 @@ import (
 //
 // A batch has this format, where "bytes" is a uvarint length followed by the data:
 //
-//	u8 protocol, uvarint client, u8 batch flags, uvarint Room, uvarint Measure
+//	u8 protocol, uvarint client, u8 batch flags, uvarint Unit.Room, uvarint Unit.Measure
 //	with forwardBorrowed: the transaction and its transferred keys (Borrowed.append)
 //	with forwardTogether: the output of appendClients
 //	uvarint number of operations, and the operations
 //	the modes of the transferred keys (rules.KeyModes)
+//
+// Only a cross-shard transaction has transferred keys, which other shards have locked and sent for
+// it (forward_cross_shard.go).
 //
 // An operation starts with a u8 kind:
 //
@@ -224,8 +227,8 @@ func (r *forwardReader) ops(held func(uint64) *Watch, tx int) []Op {
 	return ops
 }
 
-// command decodes one command. Only a command in a bundle (region_bundles.go) may use the hidden
-// metadata database.
+// command decodes one command. It may use the hidden metadata database only in a bundle, which is a
+// transaction that applies another region's writes (region_bundles.go).
 func (r *forwardReader) command(op *Op, bundled bool) (flags byte) {
 	flags = r.Byte()
 	op.NoTouch, op.reported = flags&forwardNoTouch != 0, flags&forwardReported != 0

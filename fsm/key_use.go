@@ -47,7 +47,8 @@ func (o *Op) Uses(visit func(db int, key []byte, use Use)) (r Reach) {
 	}
 	if carried, ok := o.Wrapped(); ok {
 		for i := range carried {
-			r = max(r, carried[i].commandUses(ignoresValue, visit)) // They may have run before.
+			// ONCE or FENCE may skip its commands, so they are not certain to replace a value.
+			r = max(r, carried[i].commandUses(ignoresValue, visit))
 		}
 		if name := onceName(o.Args); name != nil && o.Cmd.Name == "ONCE" {
 			visit(keyspace.Aside, name, Use{Writes: true, quiet: true})
@@ -146,7 +147,9 @@ func (s *WriteSet) AddDeclared(u *Unit) {
 	}
 }
 
-// MayBreak reports whether the set contains a key of w, or one that may change such a key in m.
+// MayBreak reports whether the writes may change a key of w. That includes indirect changes: a key
+// is deleted with the lease to which it is attached, and any write may append to the stream of a
+// change capture.
 func (s *WriteSet) MayBreak(m *Machine, w *Watch) bool {
 	for k := range w.keys {
 		if lease, attached := m.Leases().leaseOf(k); s.all || s.keys[k] || attached && s.keys[lease] || m.captures.streams[k] != nil && len(s.keys) > 0 {

@@ -63,7 +63,7 @@ func inferResult(reply []byte) Result {
 func inferMoved(reply []byte) bool { return HasStrayed(reply) }
 
 // EscapeReplies alters the errors of scripts that a region of an earlier release would take for a
-// request. That region's feature level is independent of this one's.
+// request for keys (wantsPrefix). That region's feature level is independent of this one's.
 func (u *Unit) EscapeReplies() {
 	if u.Reply.Errors == 0 {
 		return

@@ -11,10 +11,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// KeyLoans is a shard's state for cross-shard transactions (cross_shard.go). This file has the
-// participant's side, which locks keys and applies write-backs. lending_coordinator.go has the
-// coordinating shard's side. In names, to "lend" a key is to lock and transfer it, and a "loan" is
-// a lock set.
+// KeyLoans is a shard's state for cross-shard transactions (cross_shard.go). The participants of
+// such a transaction lock their keys and transfer the values to a coordinating shard, which runs
+// the commands and returns the new values in write-backs.
+//
+// This file has the participant's side, and lending_coordinator.go has the other. In names, to
+// "lend" a key is to lock and transfer it, and a "loan" is a lock set.
 //
 // A locked key stays in the keyspace with its old value. The proposer delays conflicting commands
 // (store/participant_queue.go). The key's expiry moves into its lock, so that it neither expires nor
@@ -183,7 +185,9 @@ func (l *KeyLoans) Loan(id string, asked []NeededKey) (lent Loan, ok bool) {
 	return l.Prepare(id, asked, func() Refusals { return Refusals{} })
 }
 
-// Prepare is like Loan, and also reports the shard's refusals if it may have to run commands.
+// Prepare is like Loan. If the write-back may contain commands for this shard to run, it also
+// reports which writes the shard refuses, because it cannot refuse them after the commit
+// (lending_prepare.go).
 func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusals) (lent Loan, ok bool) {
 	lo := l.lockSetOf(id)
 	if lo == nil {
@@ -196,7 +200,7 @@ func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusal
 			keys[i] = asked[at]
 		}
 		if l.all == lo && l.m.Captures().StreamAt(k.db, keys[i].Key) != nil {
-			keys[i].NoValue = false // It survives a flush.
+			keys[i].NoValue = false // The stream of a change capture survives a flush.
 		}
 	}
 	offers := l.Offers(keys)
@@ -335,9 +339,12 @@ func (l *KeyLoans) enter(lo *lockSet, k *lockedKey) {
 	}
 }
 
-// applyWriteBack implements a transaction that begins with #back. It stores the new values if the
-// lock number matches, and releases the locks whether or not it does. If parts of the values are
-// missing, it keeps the locks and returns false.
+// applyWriteBack implements a transaction that begins with #back. It stores the new values and
+// releases the locks. If parts of the values are missing, it keeps the locks and returns false.
+//
+// If the lock number does not match, it only releases the locks. The transaction then did not
+// commit with them: it was aborted (number 0), or a late duplicate of #lend has locked the keys
+// again after the write-back, whose values may be outdated by now.
 //
 // If the transaction's node waits for the write-back, the reply consists of those to its commands,
 // followed by the ID of that node.
@@ -405,7 +412,8 @@ func (l *KeyLoans) applyWriteBack(tx []Op, reply *resp.Writer, seed *Rand) bool 
 			k.restoreExpiry(l.m.ks)
 		}
 		if waiters := l.m.Waiting.waiters; waiters.timed.Load() > 0 || k.expireAt != 0 {
-			waiters.touch(k.db, key) // Time has passed.
+			// Time alone may have made a blocked client ready while the key was locked.
+			waiters.touch(k.db, key)
 		}
 		if l.m.Transfer.outgoing != nil {
 			l.m.Transfer.outgoing.changed(k.db, key) // It was copied without its expiry.

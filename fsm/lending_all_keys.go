@@ -13,9 +13,10 @@ import (
 // transaction, the participants lock their keys and transfer them to a coordinating shard, which
 // runs the commands and sends each participant a write-back with its changes.
 //
-// An operation that changes all shards, such as a transaction with FLUSHDB, is an ordinary cross-shard
-// transaction. In each participant, it also locks one hidden key that stands for all keys. This is the
-// durable form of the lock in store/all_keys_lock.go. Every path that checks key locks respects it.
+// An operation that changes all shards, such as a transaction with FLUSHDB, is an ordinary
+// cross-shard transaction. In each participant, it also locks one hidden key that stands for all
+// keys. Unlike the lock that primaries hold in memory (store/all_keys_lock.go), this one is logged.
+// Every path that checks key locks respects it.
 //
 // The coordinating shard runs the whole operation on its own keys and on the transferred ones. Each
 // write-back repeats the commands for all shards, and then stores the transferred keys.
@@ -164,7 +165,8 @@ func (b *runningTx) swappedKeys(ks *keyspace.Keyspace, pair []int) (keys []*tran
 	return keys, true
 }
 
-// usedName names the note with the memory of each database of a participant.
+// usedName names the note (noteFor) that a participant sends with its keys. For each non-empty
+// database, it has the index and the memory in bytes, as uvarints.
 const usedName = "used"
 
 func (l *KeyLoans) appendUsed(dst []byte) []byte {
@@ -215,7 +217,9 @@ func (l *KeyLoans) flushTransferred(db int, flush func()) {
 	for _, k := range streams {
 		l.place(db, hashslot.Of(k.Key), k.Key, k.value, 0)
 	}
-	// The participants flush first, so earlier mutation records would arrive out of order.
+	// In an active-active database, changes to transferred keys return with the write-back, as
+	// records for the other regions. The participants flush first, so drop the records that precede
+	// the flush. They would arrive out of order.
 	e := &l.m.region.effects
 	e.all = slices.DeleteFunc(e.all, func(one slotEffect) (gone bool) {
 		if one.borrowed {

@@ -63,8 +63,11 @@ func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()
 	b.joiners--
 	outcome, s := TxUnserved, l.m.savepoint
 	if s != nil {
-		s.wanted = wantedKeys{} // Those were the previous transaction's.
-		s.held = attempt{}      // The rollback is certain, and too many reports would be made early.
+		// A savepoint is open, so an earlier transaction will be rolled back, and this one with it.
+		// Forget the keys that the earlier one has requested. Also drop its held-back
+		// notifications, because attempt.hold would send them if too many piled up.
+		s.wanted = wantedKeys{}
+		s.held = attempt{}
 	}
 	switch {
 	case !b.pipeline.continues(follows, s != nil):
@@ -76,6 +79,7 @@ func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()
 		b.stopPipeline()
 	default:
 		commands()
+		// A transaction that is rolled back keeps its reply only if that is a request for keys.
 		if outcome = TxRan; s != nil && (!s.wanted.any() || s.wanted.memory) {
 			outcome = TxAgain
 		}

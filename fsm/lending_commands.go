@@ -19,7 +19,7 @@ import (
 // because it has stated its refusals with the lock. There are three sources of such commands:
 //
 //	lending_delegate.go  a client's commands on values that have stayed with the participant
-//	lending_excerpts.go  the effects of pops and moves, which have run on excerpts
+//	lending_excerpts.go  the effects of pops and moves, which have run on parts of the values
 //	lending_all_keys.go  FLUSHDB and the other commands that change every shard
 //
 // The alternative was to run a client's commands when the participant prepares, undo them, and run them
@@ -28,15 +28,19 @@ import (
 //
 // These features depend on how a transaction commits:
 //
-//   - Captures record the whole transaction at the commit, so captured keys are never delegated.
-//   - Leases may end while their keys are locked, so marked keys always travel (lease_lending.go).
-//   - Regions expect a delta for every slot that the commit has counted, so each delegated write
-//     produces one (region_tx_tags.go).
+//   - Change captures record the whole transaction at the commit, so the values of captured keys
+//     never stay with the participant.
+//   - Leases may end while their keys are locked, so leases and their attached keys are always
+//     transferred (lease_lending.go).
+//   - Other regions expect a change to every slot that the commit has counted, so each write that a
+//     participant runs produces one (region_tx_tags.go).
 //   - Restore points, snapshots and recovery see an ordinary write-back, because the commands are a
 //     note among its keys.
 //   - Slot migration waits for key locks, which last until the commands have run.
 
-// commandsName names the note. It holds the conditions, and the encoded commands.
+// commandsName names the note. It holds the fields of conditions as uvarints, and then the
+// commands. Each has its tag, RESP version, database and number of arguments as uvarints, the
+// arguments with their lengths, and a byte for NoTouch.
 const commandsName = "commands"
 
 // sentCommand is a command in a write-back.
@@ -107,7 +111,7 @@ func (l *KeyLoans) appendCommands(b *runningTx, back [][]HeldKey) {
 }
 
 // runSent runs the commands in a note. Their keys are still locked, and have their expiry again.
-// Each delegated command adds its tag and its reply to reply.
+// Each command with a tag adds that tag and its reply to reply.
 func (l *KeyLoans) runSent(lo *lockSet, note []byte, reply *resp.Writer, seed *Rand) {
 	m, nobody := l.m, &resp.Writer{Discard: true}
 	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
@@ -118,7 +122,9 @@ func (l *KeyLoans) runSent(lo *lockSet, note []byte, reply *resp.Writer, seed *R
 	l.returning = lo
 	eachSent(note, func(c *sentCommand) {
 		m.heard, m.tracker = heard && c.tag != 0, tracker
-		c.Uses(func(db int, key []byte, _ Use) { // This shard's clock must not revive a key.
+		// Delete the keys that had expired at the commit, even if the command only reads them. They
+		// would reappear if this shard's clock is behind that of the coordinating shard.
+		c.Uses(func(db int, key []byte, _ Use) {
 			if e := m.ks.DB(db).Find(hashslot.Of(key), key); e != nil && l.expiresHere(e.ExpireAt()) {
 				m.expire(db, hashslot.Of(key), key)
 			}

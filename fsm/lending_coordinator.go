@@ -18,9 +18,10 @@ import (
 
 // coordinatorState is the state of a shard as the coordinating shard of cross-shard transactions.
 //
-// One entry runs the whole transaction. Meanwhile, the transferred keys are in the ordinary
-// keyspace, so that commands need not look in two places. Their new values are then kept as pending
-// write-backs until each participant has them.
+// The other shards ("participants") lock their keys and transfer the values here. One entry then
+// runs the whole transaction. Meanwhile, the transferred keys are in the ordinary keyspace, so that
+// commands need not look in two places. Their new values are then kept as pending write-backs until
+// each participant has them.
 //
 // A transaction must not run twice, or after it was reported as aborted. The shard therefore
 // remembers each decided ID until the transaction times out, and then rejects it by its age. Age is
@@ -234,7 +235,7 @@ func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, un
 	}
 	b, ok := l.installKeys(tx.ID, loans)
 	if !ok {
-		return TxOver // The primary has checked the values before logging them.
+		return TxOver // It is already recorded as decided, so it will never run.
 	}
 	b.tx, b.loans, b.joiners, b.effects, l.step = *tx, loans, joiners, len(l.m.region.effects.all), b
 	l.m.Captures().borrowed(b)
@@ -356,10 +357,12 @@ func (l *KeyLoans) extractKeys(b *runningTx, loans int) [][]HeldKey {
 				m.notify('x', "expired", k.DB, k.Key)
 			}
 		}
-		// Flushes and changes to consumer groups do not set k.changed, so compare with the
-		// original.
+		// If the participant has sent nothing or only an excerpt, commands in the write-back
+		// describe the changes. An excerpt that has expired here is the exception. If it has sent
+		// the value, compare with that, because flushes and changes to consumer groups do not set
+		// k.changed.
 		if k.sent != sendsValue {
-			k.changed = k.sent == sendsExcerpt && e == nil // It has expired. Commands describe all else.
+			k.changed = k.sent == sendsExcerpt && e == nil
 		} else if (e == nil) != (k.Value == nil) || e != nil && e.Kind() == keyspace.KindStream && !bytes.Equal(rdb.AppendWholeDump(nil, &e.Value), k.Value) {
 			if !k.changed && e != nil && k.Value != nil {
 				quiet[k.participant] = append(quiet[k.participant], NeededKey{DB: k.DB, Key: k.Key})
@@ -389,8 +392,8 @@ func (l *KeyLoans) expiresHere(at int64) bool {
 	return at != 0 && at <= l.m.now && l.m.standing() == NoRefusal
 }
 
-// quietName names the note that tells a participant which of its streams changed in a way that
-// WATCH ignores.
+// quietName names the note (noteFor) in a write-back that tells a participant which of its streams
+// changed in a way that WATCH ignores.
 const quietName = "quiet"
 
 // quietKeys returns the keys that such a note among returned keys lists.
@@ -415,15 +418,16 @@ func (l *KeyLoans) mixes(cmd *Command, args [][]byte, db int) bool {
 	return slices.ContainsFunc(keys, func(i int) bool { return l.step.has(db, args[i]) })
 }
 
-// runMixed runs a command that uses transferred keys while the feed is active. The feed gets the
-// new values of this shard's own keys instead of the command, because its consumers lack the other
-// keys, or get them from the participants.
+// runMixed runs a command that uses transferred keys while the feed, which passes writes on to
+// Redis replicas, append-only files and other regions, is active. The feed gets the new values of
+// this shard's own keys instead of the command, because its consumers lack the other keys, or get
+// them from the participants.
 func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 	m, b := l.m, l.step
 	f := m.feed
 	m.feed, b.noting, b.noted = nil, true, nil
-	// Mutation records must come from the command and cover all keys. The values that are exported
-	// below must not add any.
+	// An active-active database replicates mutation records (region_mutations.go). They must come
+	// from the command and cover all keys. The values that are exported below must not add any.
 	if m.region.state.Merges() {
 		m.feed = &feed{tap: f.tap, mute: true}
 		runFed(c, cmd)
@@ -454,9 +458,10 @@ func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 // busy reports whether keys are locked, or a cross-shard transaction is running.
 func (l *KeyLoans) busy() bool { return len(l.locks) > 0 || l.step != nil }
 
-// checkScript refuses a script's command that conflicts with a key lock or a key's mode. Only
-// undeclared keys can be locked, because the script has waited for the others. It returns the
-// positions in keys of those that were not transferred.
+// checkScript refuses a script's command that conflicts with a key lock, or needs more of a
+// transferred key than was locked or sent (lending_modes.go). Only undeclared keys can be locked,
+// because the script has waited for the others. It returns the positions in keys of those that were
+// not transferred.
 func (l *KeyLoans) checkScript(cmd *Command, args [][]byte, db int, keys []int) (own []int, refused string) {
 	op := Op{Cmd: cmd, Args: args, DB: db}
 	lent := false

@@ -17,11 +17,11 @@ import (
 //
 // If a participant has kept the values of some keys, the transaction ends with
 //
-//	#delegate <participant> <commands>    the position of its #loan, and the commands for its write-back
+//	#delegate <participant> <commands>    its index in Borrowed.Loans, and the commands to run there
 //
-// The commands also stay in their places, so that the coordinating shard refuses the transaction for the
-// usual reasons. It replies null to them, and the client's node replaces those replies. The write-back
-// cannot be built from these commands, because the log omits reads.
+// The commands also stay in their places, so that the coordinating shard refuses the transaction
+// for the usual reasons. It replies null to them, and the client's node replaces those replies with
+// the participant's. The copy in #delegate is needed because the log omits a transaction's reads.
 
 var delegateCommand = &Command{
 	Write: onWrite(delegate), Binary: true, Forwardable: true, Level: rules.Delegation,
@@ -111,7 +111,10 @@ func (d *Delegation) add(u *Unit, loans []Loan, keepers map[watchedKey]int) {
 		for i, text := range texts {
 			if i == lender {
 				texts[i] = encode(text, i, 0)
-			} else if text != nil && tx[position].listsSize() { // Count before and after the earlier commands.
+			} else if text != nil && tx[position].listsSize() {
+				// The coordinating shard's DBSIZE misses what the delegated commands before it
+				// change. The participant runs DBSIZE before and after them, and Complete adds the
+				// difference.
 				counts[i], texts[i] = encode(counts[i], i, -1), encode(text, i, 1)
 			}
 		}

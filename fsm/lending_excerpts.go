@@ -8,8 +8,10 @@ import (
 // elements that the command can reach, as declared by its Extents. The changed excerpt cannot
 // replace the value, so that shard gets the effects instead, as commands that repeat the change.
 //
-// A command with Extents runs at the coordinating shard on excerpts of its values. Its effects each
-// concern one key, or can be split, so they go to wherever that key's value is.
+// The coordinating shard runs the command on the excerpts. Each of its effects concerns one key, or
+// can be split so that it does. An effect on an excerpt goes into the write-back to that key's
+// shard. One on the coordinating shard's own key goes to its feed, which serves Redis replicas,
+// append-only files and other regions.
 
 // splitsEffects reports whether a write must run through runSplit.
 func (l *KeyLoans) splitsEffects(c *frame, cmd *Command) bool {
@@ -25,6 +27,8 @@ func (l *KeyLoans) runSplit(c *frame, cmd *Command) {
 	m.feed = &feed{mute: true, tap: s.add}
 	runFed(c, cmd)
 	m.feed = s.feed
+	// If the effects depend on elements outside the excerpts, the shard of each changed key runs
+	// Extent.Repeat instead.
 	for _, x := range extents {
 		if k := b.keys[watchedKey{c.DB, string(x.Key)}]; s.repeats && k != nil && k.sent == sendsExcerpt && k.command == b.command {
 			b.repeat(k.participant, c.DB, x.Repeat)

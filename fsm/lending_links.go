@@ -22,10 +22,13 @@ import (
 // The participant could instead lock them unasked, which saves the retry. But a node orders its
 // transactions by their keys, and two that it takes for unrelated could then deadlock.
 
-// maxLinked limits the keys that stay together. Only links that have ended can exceed it.
+// maxLinked limits the keys that stay together. A series has at most 32 rules, and a destination
+// has none of its own, so only leftover links of rules that have ended can exceed it.
 const maxLinked = 64
 
-// linksName names the note with the Links of a participant's keys.
+// linksName names the note (noteFor) with the Links of a participant's keys. For each such key, it
+// has the position in Loan.Keys, what was sent and the number of links, as uvarints, and then the
+// linked keys with their lengths.
 const linksName = "links"
 
 // linker is an object that names other keys. key is its own.
@@ -60,8 +63,8 @@ func (l *KeyLoans) reachable(k *NeededKey) [][]byte {
 	return found[1:]
 }
 
-// tieLinked ties the key at position i to those that its links reach, and reports whether they can
-// all stay.
+// tieLinked reports whether the key at position i and those that its links reach can all stay with
+// the participant. It marks them as tied, so that all stay or none (KeyLoans.Offers).
 func (l *KeyLoans) tieLinked(all *neededKeys, offers []Offer, i int) bool {
 	k := &all.keys[i]
 	reached := l.reachable(k)
@@ -73,7 +76,9 @@ func (l *KeyLoans) tieLinked(all *neededKeys, offers []Offer, i int) bool {
 		} else {
 			offers[i].links = reached
 		}
-		// RENAME changes links, but does not make its transaction lock all keys for writing.
+		// A write with several keys (Tied) may be RENAME, which also changes the linked keys.
+		// Unlike the other commands that do, it does not make its transaction lock all keys for
+		// writing.
 		stays = stays && l.canKeep(other) && (other.Writes || !k.Writes || !k.Tied)
 	}
 	return stays
@@ -101,8 +106,9 @@ type Links struct {
 	To   []NeededKey
 }
 
-// MissingLinks returns the links that a transaction must lock before it can run: those of values that
-// have stayed, and all if it reads links. A read cannot request keys in a transaction that writes.
+// MissingLinks returns the links that a transaction must lock before it can run. Those are the
+// links of values that have stayed with the participant. If the transaction reads through links
+// (reads), they are all links, because a read cannot request keys in a transaction that writes.
 func (lo *Loan) MissingLinks(reads bool) (all []Links) {
 	for _, text := range notesIn(lo.Keys, linksName) {
 		for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {

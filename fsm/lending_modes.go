@@ -13,18 +13,19 @@ import (
 // shard. This file keeps a script from writing a key that is locked only for reading, and from
 // reading a stand-in: the dummy that replaces a value which no command was expected to need.
 //
-// A participant may lock a key only for reading, and may send a stand-in for its value. The coordinator
-// chooses that from the declared keys, but a script can use any transferred key. So each key has a
-// mode, and an access that exceeds it counts as one to a missing key: the operation requests it again.
+// The client's node chooses the kind of lock, and whether a stand-in suffices, from the declared
+// keys. But a script can use any transferred key. So each key has a mode, and an access that
+// exceeds it is treated like one to a key that was not transferred: the operation requests the key
+// and runs again. The modes are logged with the transaction (lending_steps.go):
 //
 //	#modes <digits>    one for each of the next transferred keys, before #run
 //
-// Each replica could instead derive the modes from the commands. But the log lacks reads and watched
-// keys, and the check would then repeat the prediction that it should guard.
+// Each replica could instead derive the modes from the commands. But the log lacks reads and
+// watched keys, and a mistake in that derivation would affect the locks and this check alike.
 
 var modesCommand = &Command{Write: replyOK, Level: rules.KeyModes, Spec: command.Spec{Name: "#MODES", Arity: 2}}
 
-// keyMode restricts the use of a transferred key. Its digit has the same low bits.
+// keyMode restricts the use of a transferred key. It is encoded as a digit from '0' to '3'.
 type keyMode byte
 
 const (

@@ -13,7 +13,8 @@ import (
 // is blocked, so that this client is served before the next script.
 //
 // One client's pipelined cross-shard scripts share their key locks and their entry, like the
-// transactions of several clients (lending_batch.go). Two lines before #run keep their order:
+// transactions of several clients (lending_batch.go). Each script is one step of that entry. Two
+// lines in its log record (lending_steps.go) keep the order:
 //
 //	#follows               this script runs only if the previous step has run
 //	#awaited <hash> ...    nor does it run after that step has changed one of these keys

@@ -19,11 +19,12 @@ import (
 // maxDelegatedBytes limits the arguments of a transaction that delegates, whose entry has them twice.
 const maxDelegatedBytes = 16 << 20
 
-// Plan sets NoValue, MayStay, Links and Extents in keys, which are those of operations that run
-// together. shardOf returns the shard of a key. It requires rules.Delegation.
+// Plan sets NoValue, MayStay, Tied, Links and Extents in keys, which are those of operations that
+// run together. shardOf returns the shard of a key. It requires rules.Delegation.
 func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 	links := slices.ContainsFunc(ops, (*Op).followsLinks)
-	// A trial run has found the linked keys of an operation that changes all keys, and they travel.
+	// If an operation locks all keys, a dry run (discover.go) has already found its linked keys,
+	// and their values are transferred.
 	foreseen, promising := links && ops[0].LocksAllKeys(), false
 	for i := range keys {
 		keys[i].Links = links && !foreseen
@@ -41,6 +42,7 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 		promising = promising || op.Tx != nil || op.has(func(c *Command, _ [][]byte) bool { return c.Extents != nil }) ||
 			slices.ContainsFunc(op.Also, func(k NeededKey) bool { return k.Extents != nil })
 	}
+	// Only a transaction can delegate, and only a command with Extents can use part of a value.
 	if !promising || foreseen {
 		return
 	}
@@ -54,6 +56,7 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 		}
 		keys[i].MayStay = keys[i].MayStay || links && p.uses[i] == 0 // It is only watched.
 	}
+	// A key that must be transferred takes along all keys that share a command with it.
 	for len(p.travel) > 0 {
 		i := p.travel[0]
 		p.travel, keys[i].MayStay = p.travel[1:], false
@@ -123,8 +126,9 @@ func (p *planner) add(op *Op) {
 			p.keys[i].Extents = append(p.keys[i].Extents, k.Extents...)
 		}
 	}
-	// A flush must follow the commands before it, and a listing must see their effects. Only DBSIZE
-	// can be corrected afterwards.
+	// Delegated commands run late: after all others. That is wrong for one that precedes a command
+	// on all keys, because a flush must follow it, and KEYS or SCAN must see its effect. Only the
+	// reply to DBSIZE can be corrected afterwards.
 	late := true
 	for i := range slices.Backward(op.Tx) {
 		late = late && (!op.Tx[i].has(concernsAllKeys) || op.Tx[i].listsSize())
@@ -179,7 +183,7 @@ func (p *planner) delegable(c *Command, used []int) bool {
 	case isInternal(c), Wraps(c), c.Logged != nil, c.Parent() != nil && c.Group == "generic" && !c.Bound:
 		return false // They use hidden metadata, as LEASE does, or store a reply or an estimate.
 	case len(used) < 2:
-		return !p.links || c.Name != "RESTORE" // That could bring a link.
+		return !p.links || c.Name != "RESTORE" // The restored value could have links.
 	case c.WritesLinks && c.Divisible == 0: // It may create a link.
 		return len(used) == 2 && hashslot.Of(p.keys[used[0]].Key) == hashslot.Of(p.keys[used[1]].Key)
 	}

@@ -26,7 +26,7 @@ const LargeValue = 64 << 10
 type sending uint8
 
 const (
-	sendsValue   sending = iota // Or a stand-in.
+	sendsValue   sending = iota // Or a stand-in for an unneeded value (NeededKey.NoValue).
 	sendsExcerpt                // The write-back has the effects of the commands.
 	sendsNothing                // The write-back has the commands.
 )
@@ -59,7 +59,9 @@ func (l *KeyLoans) Offer(k *NeededKey) (o Offer) {
 	}
 	captures := l.m.Captures()
 	p := excerpt.Of(&o.Entry.Value, k.Extents, captures.StreamAt(k.DB, k.Key) != nil)
-	// A capture records a small collection in full, with at least three bytes per element.
+	// A change capture records the whole value of a collection up to a size limit, and an excerpt
+	// is not enough for that. The value is certainly above the limit if the omitted elements are,
+	// which take at least three bytes each.
 	unrecorded := o.Entry.Kind() == keyspace.KindStream || o.Entry.Kind() == keyspace.KindObject
 	if p != nil && (unrecorded || 3*p.Omitted >= captures.valueLimit(captures.matching(k.DB, k.Key))) {
 		o.sends, o.excerpt, o.Bytes = sendsExcerpt, p, o.Bytes/max(p.Copied+p.Omitted, 1)*p.Copied
@@ -67,7 +69,9 @@ func (l *KeyLoans) Offer(k *NeededKey) (o Offer) {
 	return o
 }
 
-// Offers returns what a transaction gets for its keys. Of the tied ones, all stay or none.
+// Offers returns what a transaction gets for its keys. The values that may stay here do so only if
+// their total exceeds LargeValue. Keys are "tied" if they share a command or a link with another
+// key, and of those, all stay or none.
 func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
 	offers, all, size := make([]Offer, len(keys)), neededKeys{keys: keys}, 0
 	for i := range keys {
@@ -94,7 +98,8 @@ func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
 // marked reports whether a key is a lease, or is attached to one.
 func (l *KeyLoans) marked(k *NeededKey) bool { return l.m.leases.index.Find(k.DB, k.Key) != nil }
 
-// canKeep reports whether the commit needs nothing of a key.
+// canKeep reports whether a key's value may stay here. The coordinating shard needs the values of
+// leases and their attached keys, and of the keys and streams of change captures.
 func (l *KeyLoans) canKeep(k *NeededKey) bool {
 	captures := l.m.Captures()
 	return k.MayStay && !l.marked(k) && captures.matching(k.DB, k.Key) == 0 && captures.StreamAt(k.DB, k.Key) == nil
@@ -106,7 +111,7 @@ type Refusals struct {
 	Memory bool   // It refuses commands that need memory.
 	Room   int64  // It refuses to reserve more than this, unless it is zero. See Machine.Reservable.
 	swap   bool   // It has leases. Every shard knows the other obstacles to SWAPDB.
-	staged uint64 // It refuses to switch to any other restore.
+	staged uint64 // The ID of the only atomic restore to which it can switch, or zero.
 }
 
 // KeptKey is a locked key whose value has stayed with its participant.
@@ -117,7 +122,9 @@ type KeptKey struct {
 	sends sending
 }
 
-// preparedName names the note with a participant's Refusals and kept keys.
+// preparedName names the note with a participant's Refusals and kept keys. It has one byte each for
+// Writes, Memory and swap. The rest are uvarints: staged, Room, and for each kept key its position
+// in Loan.Keys, what was sent, and its memory.
 const preparedName = "prepared"
 
 // notePrepared adds that note if the write-back may contain commands. Refusals count only if those
@@ -154,7 +161,8 @@ func (lo *Loan) Prepared() (kept []KeptKey, refusals Refusals) {
 	for _, text := range notesIn(lo.Keys, preparedName) {
 		r := wire.Reader{Rest: text}
 		if refusals = (Refusals{Writes: WriteRefusal(r.Byte()), Memory: r.Bool(), swap: r.Bool(), staged: r.Number(), Room: int64(r.Number())}); refusals.Writes > FewReplicas {
-			refusals.Writes = NoRefusal // The others apply to the whole server.
+			// The other reasons apply to the whole server, so the coordinating shard has them too.
+			refusals.Writes = NoRefusal
 		}
 		for len(r.Rest) > 0 {
 			if i, sends, size := r.Number(), r.Number(), r.Number(); i < uint64(len(lo.Keys)) {

@@ -20,7 +20,8 @@ import (
 // the keys. Each step is logged, so that a new primary can finish the transaction.
 
 // These internal commands record cross-shard transactions in the log. <home> is the coordinating
-// shard, <group> a participant, and <number> a lock number, which is never 0.
+// shard, and <group> a participant. <number> is a lock number: the index of the entry that locked
+// the keys. That is never 0, so #back with 0 only unlocks the keys of an aborted transaction.
 //
 // In a participant's log, each of these begins a MULTI block:
 //
@@ -108,6 +109,8 @@ func appendLower(dst []byte, name string) []byte {
 	return dst
 }
 
+// words encodes a transaction as <id> <node> <home> <tick>. The node has the prefix "n", so that
+// its word is never empty.
 func (t *Across) words() []string {
 	return []string{escapeAs(t.ID), "n" + escapeAs(t.Node), strconv.FormatUint(uint64(t.Home), 10), strconv.FormatUint(t.Tick, 10)}
 }

@@ -80,8 +80,9 @@ func mayChangeLinks(c *Command, args [][]byte) bool { return c.WritesLinks || is
 
 func changesLinks(c *Command, _ [][]byte) bool { return c.WritesLinks }
 
-// mayLackLinks reports whether a linked key may be unavailable, and the sender can obtain it. In
-// cluster mode, only cross-shard transactions have such a sender.
+// mayLackLinks reports whether a linked key may be unavailable, and the node that has sent the
+// operation can obtain it and retry. In cluster mode, that is so only in a cross-shard transaction,
+// or in an entry that lets scripts use undeclared keys of other shards.
 func (m *Machine) mayLackLinks() bool { return m.KeyLoans.step != nil || m.Scripting.spread(true) }
 
 func (h callHost) AcquireLinked(key []byte) bool { return h.acquire(key, nil) }
@@ -99,8 +100,8 @@ func (h callHost) RepeatAtOwner(key []byte, args [][]byte) {
 	}
 }
 
-// acquire reports whether a linked key is available, and otherwise requests it. With extents, an
-// excerpt suffices.
+// acquire reports whether a linked key is available, and otherwise requests it. With extents, it
+// suffices if the key's shard sends only those elements of the value (an "excerpt").
 func (h callHost) acquire(key []byte, extents []Extent) bool {
 	m, db := h.f.m, h.f.DB
 	if d := m.Scripting.dryRun; d != nil {

@@ -15,10 +15,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file answers DBSIZE, KEYS, RANDOMKEY and SCAN inside a transaction or script, on a server with
-// several shards. The sender has asked all shards beforehand, under the lock on all keys. Whatever the
-// operation has changed since is on the shard that runs it, which corrects the answers accordingly. A dry
-// run uses the same code, so that it takes the same course.
+// This file answers DBSIZE, KEYS, RANDOMKEY and SCAN inside a transaction or script, on a server
+// with several shards. The client's node has locked all keys and asked all shards beforehand. The
+// shard that runs the operation has every key that it has changed since, either as its own or
+// transferred from another shard, and corrects the answers accordingly. A dry run (discover.go)
+// uses the same code, so that the script takes the same course.
 //
 // A script gets the answers from #seen (script_listing.go). A command in a transaction is replaced with
 //
@@ -42,8 +43,11 @@ type Listing struct {
 	Cursor  uint64 // The next cursor of SCAN.
 }
 
-// Listed returns the operation that replaces op. It needs a listing for each database whose keys may be
-// in that of op by then.
+// Listed returns the operation that replaces op. It needs a listing for op's database, and for each
+// one that an earlier SWAPDB may have put in its place.
+//
+// Each listing is encoded as its database, cursor and number of answers. Each answer follows as its
+// slot, number of keys, number of names, and the names with their lengths. Numbers are uvarints.
 func Listed(op *Op, listings []Listing) Op {
 	var b []byte
 	for _, l := range listings {
@@ -165,8 +169,8 @@ func (c *frame) replyNames(names [][]byte) {
 // slotOfCursor returns the slot at which a SCAN continues.
 func slotOfCursor(cursor uint64) int { return int(cursor >> 32 % hashslot.Count) }
 
-// replyPage runs SCAN. Only the first page must include the keys that the transaction has created. For
-// the others, those were added during the iteration.
+// replyPage runs SCAN. Only the first page (cursor 0) must include the keys that the transaction
+// has created. On a later page, they count as added during the iteration, so SCAN may omit them.
 func (c *frame) replyPage(l *Listing) {
 	cursor, o, ok := c.scanArgs()
 	if !ok {

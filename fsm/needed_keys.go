@@ -49,8 +49,9 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 			n.keys[i].NoValue = false
 		}
 	}
-	// Such an operation may write any transferred key. A read lock would cost it a retry, and below
-	// rules.KeyModes its shard would serve the old value after the write was acknowledged.
+	// A script, or a command that changes keys which a value names (linked_keys.go), may write any
+	// transferred key. A read lock would cost it a retry, and below rules.KeyModes the key's shard
+	// would serve the old value after the write was acknowledged.
 	if o.runsScript() || o.writesLinks() || len(o.Also) > 0 && o.has(isRename) {
 		for i := range n.keys {
 			n.keys[i].NoValue, n.keys[i].Writes = false, n.keys[i].Writes || !planted.On(planted.ReadLockWritten)
