@@ -71,7 +71,8 @@ func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
 	return m.scriptPrice(cmd, args, db, now)
 }
 
-// scriptPrice calls Command.Needs, unless MayNeed rules out any needs.
+// scriptPrice returns the most that a script pays for a command from its memory budget. That is
+// Command.Needs, even if Command.Allocates has a closer estimate.
 func (m *Machine) scriptPrice(cmd *Command, args [][]byte, db int, now int64) int64 {
 	if cmd.MayNeed != nil && !cmd.MayNeed(args) {
 		return 0
@@ -144,7 +145,8 @@ func (m *Machine) awaitMemory(needed int64) (end func()) {
 	return m.beginStep(needed)
 }
 
-// noMemory is the limit that DenyMemory sets. Memory usage always exceeds it.
+// noMemory is the limit that the primary logs when the process is out of memory (DenyMemory).
+// Memory usage always exceeds it.
 const noMemory = 1
 
 // inPlace reports whether op may run although the process is out of memory.

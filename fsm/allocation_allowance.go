@@ -30,8 +30,12 @@ func Allowance(bytes int64) Op {
 	return Op{Cmd: allowanceCommand, Slot: -1, Args: [][]byte{[]byte("#allowance"), strconv.AppendInt(nil, bytes, 10)}}
 }
 
-// DenyGrowth returns the operation that extends DenyMemory to the commands with Command.Grows. They stay
-// allowed for longer, because clients use them to free memory: EXPIRE, or XREADGROUP to drain a queue.
+// DenyGrowth returns the operation that sets Machine.exhausted for the rest of its entry.
+//
+// When memory runs low, the primary first logs DenyMemory, which refuses the commands that are
+// flagged DenyOOM. When it is almost gone, DenyGrowth also refuses those with Command.Grows. They
+// stay allowed for longer, because clients use them to free memory: EXPIRE, or XREADGROUP to drain
+// a queue.
 func DenyGrowth() Op { return Allowance(0) }
 
 // deniedWhenFull reports whether a full shard refuses cmd.
@@ -107,6 +111,8 @@ func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) 
 			needed += m.Needs(&op)
 		}
 		if s != nil && !s.wanted.final && m.allowance > 0 {
+			// A module command, such as one that trims a JSON document, may rebuild its value. That
+			// fragments the heap even if the data shrinks, so checkGrowth would miss it.
 			fragments := m.exhausted && cmd.Grows && cmd.Group == "module" && !m.inPlace(&op) && !m.cannotRefuse()
 			s.wanted.memory = s.wanted.memory || fragments || !m.allowsAfter(s.retained.add(m.ks, &op, needed, rewritten))
 			refused = s.wanted.memory

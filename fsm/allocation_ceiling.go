@@ -19,8 +19,9 @@ import (
 //
 //	#ceiling <bytes>
 //
-// and every replica refuses a reservation that would make the shard's keys exceed that size. The
-// commands of a write-back get the room that their participant had when it locked the keys.
+// and every replica refuses a reservation that would make the shard's keys exceed that size. If a
+// shard runs commands of a cross-shard transaction after the commit, they may instead reserve what
+// was free when it locked their keys (lending_commands.go).
 
 var ceilingCommand = &Command{Write: onWrite(setCeiling), Level: rules.Sketches, Spec: command.Spec{Name: "#CEILING", Arity: 2}}
 
@@ -47,7 +48,8 @@ func (m *Machine) Ceiling(free int64) []Op {
 	return []Op{{Cmd: ceilingCommand, Slot: -1, Args: [][]byte{[]byte("#ceiling"), strconv.AppendInt(nil, ceiling, 10)}}}
 }
 
-// Reservable lowers free to what maxmemory allows. The result is never zero. Apply must not call it.
+// Reservable lowers free to what maxmemory allows. The result is never zero, which would mean no
+// limit. It depends on this node's state, so Apply must not call it.
 func (m *Machine) Reservable(free int64) int64 {
 	switch l := m.Limit(0); {
 	case l.Max == 0:

@@ -7,10 +7,13 @@ import "github.com/quorate/quorate/slots/hashslot"
 // the primary puts in the log entry. A savepoint keeps the old values, so that writes can be
 // undone.
 //
-// A transaction cannot be refused halfway, so its needs are estimated before it begins. That fails if
-// one command builds on the result of another. Such a transaction gets a savepoint, and each command is
-// checked against the actual data. Predicting the intermediate results errs in both directions, and a
-// savepoint for every transaction would copy every small value that it changes.
+// A transaction must not fail halfway, so its needs are estimated before it begins. The estimate
+// may be too low if one command builds on the result of another. Such a transaction gets a
+// savepoint, so that each command can be checked against the actual data, and a refusal can undo
+// the earlier ones.
+//
+// Two alternatives were rejected. Predicting the intermediate results errs in both directions, and
+// a savepoint for every transaction would copy every small value that it changes.
 
 // writeNeeds returns how many bytes the writes of op allocate if each sees the current values. It
 // depends only on what is logged.
@@ -60,7 +63,9 @@ func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 	if m.allowance == 0 {
 		return false
 	}
-	const changed, moved = 1, 2 // The second is by a command with several keys.
+	// earlier records how previous commands have written each key. moved means that its value may
+	// come from another key, as after RENAME or COPY.
+	const changed, moved = 1, 2
 	earlier, anyKey, undoable := map[string]int{}, false, true
 	(&Op{Tx: steps}).eachWrite(func(op *Op) {
 		keys, sees := 0, 0
@@ -77,14 +82,21 @@ func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 		})
 		dependent = dependent || m.exhausted && op.Cmd.RunsScript() // See checkGrowth.
 		anyKey = anyKey || op.Cmd.Reach == ChangesAll || op.Cmd.RunsScript()
-		// In the other cases, savepoint.allows would not notice the command.
+		// A savepoint cannot undo a command such as FLUSHALL. savepoint.allows prevents a rollback
+		// after one, but only if all keys are available here or the transaction has locked them
+		// all. Otherwise, the transaction must run without a savepoint.
 		undoable = undoable && (!irreversible(op.Cmd) || !m.Scripting.spread(true) || m.KeyLoans.step.everywhere())
 	})
 	return dependent && undoable
 }
 
-// SendSharedSources keeps a transaction from delegating many copies of one value. A participant admits
-// memory for one copy of each key, and cannot refuse a command later. keys must have passed Plan.
+// SendSharedSources adjusts the result of Plan for a cross-shard transaction that may copy one
+// value several times, as two COPY commands with the same source do.
+//
+// A participating shard may keep its values, and run the commands on them after the commit
+// (MayStay). It reserves memory for only one copy of each key, and cannot refuse a command by then.
+// For such a transaction, it must therefore send the values of all keys that share a command with
+// another key (Tied).
 func SendSharedSources(keys []NeededKey, ops []*Op) {
 	used, shared := map[string]bool{}, false
 	for _, op := range ops {

@@ -12,13 +12,15 @@ import (
 // This file holds a shard's state for change capture (CHANGES CREATE), which lets clients follow
 // the writes to selected keys. The changes of one operation form an item, which waits in the
 // shard's outbox until the stream's shard has it. If items may have been lost, a new epoch begins,
-// and a reset entry tells the clients to read the keys again.
+// and a reset entry tells the clients to read the keys again. The definitions of the captures are
+// in the catalog, of which every shard has a copy (catalog.go).
 //
 // A capture is a stream that the server fills with changes; docs/changes.md states the guarantees.
 // Two sources for its entries were considered:
 //
-//  1. The primary reads them from the log or the feed. But the log is compacted, and the feed is
-//     neither replicated nor idempotent, and it splits cross-shard transactions.
+//  1. The primary reads them from the log, or from the commands that it sends to Redis replicas.
+//     But the log is compacted, and those commands are neither replicated nor idempotent, and they
+//     split cross-shard transactions.
 //  2. Every replica records the resulting state of each changed key in an outbox, as part of the
 //     write. The outbox is replicated state, so it survives whatever the write survives.
 //
@@ -37,7 +39,7 @@ func (m *Machine) Captures() Captures { return Captures{m, &m.captures} }
 type captureState struct {
 	all []*shardCapture // In the order of the catalog. This is the only replicated field.
 
-	streams     map[watchedKey]*catalog.Capture // Derived from the marks; see capture_stream.go.
+	streams     map[watchedKey]*catalog.Capture // An index of hidden keys; see capture_stream.go.
 	streamNames []string                        // The keys of streams, in any order.
 	stale       []string                        // The names of hidden keys that have changed since.
 
@@ -61,7 +63,8 @@ func newShardCapture(def *catalog.Capture, outbox capture.Outbox) *shardCapture 
 	return &shardCapture{def, outbox, key, streamMetadata(positionOwner, def.DB, key), def.Slot()}
 }
 
-// inUse is the only cost of captures while there are none.
+// inUse reports whether there may be captures or streams. While there are none, this check is their
+// only cost.
 func (c *captureState) inUse() bool { return len(c.all)+len(c.stale) > 0 || c.streams != nil }
 
 // Definitions returns the captures. The caller must not change them.
@@ -103,6 +106,7 @@ func (c Captures) redefine() {
 		if old := c.byID(def.ID); old != nil {
 			sc.outbox = old.outbox
 		} else if def.Active && (c.m.owned == nil || c.m.Transfer.held() != SlotSet{}) {
+			// The capture was activated without this shard, which may have missed changes.
 			c.addReset(sc, capture.Slots)
 		}
 		all = append(all, sc)
@@ -141,7 +145,8 @@ func (c Captures) restartAll(why capture.Reason) {
 	}
 }
 
-// acknowledge drops the items that a stream has received.
+// acknowledge drops the items that a stream has received. If the stream has items that this outbox
+// does not know, the shard has lost writes, and begins a new epoch.
 func (c Captures) acknowledge(sc *shardCapture, p *capture.Position) {
 	if c.enter(sc, p.Epoch) && !sc.outbox.Drop(p.Cursors) {
 		c.restart(sc, capture.Recovery)
@@ -158,7 +163,9 @@ func (c Captures) gained(slots, held *SlotSet) {
 	all := expected
 	if all.Join(slots); all != expected && c.m.slotted {
 		for _, sc := range c.all {
-			c.addReset(sc, capture.Slots) // Any keys that the slots once had are gone.
+			// The shard has gained slots without a migration, so any keys that they once had are
+			// gone.
+			c.addReset(sc, capture.Slots)
 		}
 	}
 }

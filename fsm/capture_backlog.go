@@ -34,8 +34,8 @@ func (b Backlog) Bytes() int { return b.sc.outbox.Bytes() }
 // Free returns by how many bytes the backlog can grow before writes are refused.
 func (b Backlog) Free() int64 { return int64(knob.CaptureBacklog.Of(MaxBacklog) - b.Bytes()) }
 
-// High reports whether the backlog is more than half full. The mark determines where entries stop
-// (rules.BacklogStops), so it must not change.
+// High reports whether the backlog is more than half full. Replicas stop applying an entry when an
+// operation crosses this threshold (rules.BacklogStops), so it must not change.
 func (b Backlog) High() bool { return int64(b.Bytes()) > b.Free() }
 
 // changeOverhead is a generous estimate for the size of a change without its key and value.

@@ -38,6 +38,9 @@ func (c *frame) readIfAllowed(cmd *Command) {
 	}
 }
 
+// checkStreams is the slow path of mayRun. It exempts internal commands, and writes that come from
+// a slot migration or from another server or region. Scripts, ONCE and FENCE are exempt too,
+// because the commands within them are checked one by one.
 func (c *frame) checkStreams(cmd *Command) bool {
 	m := c.m
 	if m.Transfer.bringing || m.streaming || isInternal(cmd) || cmd.RunsScript() || Wraps(cmd) {
@@ -119,7 +122,8 @@ func (c Captures) writesTo(sc *shardCapture, ops []Op) (writes bool) {
 	return writes
 }
 
-// eachWritten visits the captured keys that the commands declare as written.
+// eachWritten visits the captured keys that the commands declare as written. It skips internal
+// commands and LEASE RELEASE, so that a full outbox neither delays nor refuses them.
 func (c Captures) eachWritten(sc *shardCapture, ops []Op, visit func(key []byte)) {
 	for i := range ops {
 		op := &ops[i]

@@ -9,15 +9,20 @@ import (
 )
 
 // A capture (CHANGES CREATE) records the changes to selected keys in a stream. Each shard queues
-// its changes as items in an outbox until the stream's shard has them. The definitions are in the
-// catalog, whose master is in slot 0 and of which every shard has a copy.
+// its changes as items in an outbox until the stream's shard has them. That shard's position
+// records which items it has. If items may have been lost, all shards enter a new epoch (package
+// capture).
+//
+// The definitions are in the catalog, of which every shard has a copy. The authoritative copy (the
+// "master") is a hidden key in slot 0.
 
 // Primaries drive captures with two internal commands, whose last argument is binary:
 //
 //	#CAPTURES message        changes the catalog or an outbox
-//	#DELIVER stream batches  appends other shards' items; it names the stream to wait for key locks
+//	#DELIVER stream batches  appends other shards' items
 //
-// Both may be repeated or arrive late.
+// Both may be repeated or arrive late. #DELIVER names the stream as its key, so that it waits while
+// a cross-shard transaction has locked the stream.
 var (
 	capturesCommand = &Command{Write: onWrite(applyCaptureMessage), Level: rules.Captures, Binary: true,
 		Spec: command.Spec{Name: "#CAPTURES", Arity: 2}}
@@ -56,7 +61,8 @@ func DropCapture(id uint64) CaptureMessage { return wire.AppendNumbers([]byte{dr
 // CancelCapture is like DropCapture, but has no effect on an active capture.
 func CancelCapture(id uint64) CaptureMessage { return wire.AppendNumbers([]byte{cancelMessage}, id) }
 
-// HearCatalog tells a shard about another shard's catalog. The sender's vectors may follow.
+// HearCatalog tells a shard about another shard's catalog. The caller may append the result of
+// Captures.vectors, which identifies that shard's undelivered items.
 func HearCatalog(c catalog.Catalog) CaptureMessage { return c.Append([]byte{catalogMessage}) }
 
 // AcknowledgeItems tells a shard the position of a stream, or only its epoch.

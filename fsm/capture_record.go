@@ -110,7 +110,8 @@ func (c Captures) changed(db int, key []byte) *changedKey {
 	if set == 0 || !c.Records() {
 		return nil
 	}
-	// Migrating keys and write-backs were recorded by the shard that changed them.
+	// Skip keys that arrive by slot migration, and the results of a cross-shard transaction that
+	// another shard has run. The shard that changed them has recorded them.
 	foreign := m.owned != nil && !m.serves(int(hashslot.Of(key))) || m.KeyLoans.lentEntry(db, string(key))
 	if foreign && !m.KeyLoans.step.has(db, key) && !planted.On(planted.ArrivalRecorded) {
 		return nil
@@ -120,7 +121,8 @@ func (c Captures) changed(db int, key []byte) *changedKey {
 	return &s.keys[len(s.keys)-1]
 }
 
-// event notes a keyspace event.
+// event notes a keyspace event. A miss (class 'm') is no change, and neither is a change to a
+// stream's consumer groups alone.
 func (c Captures) event(class byte, event string, db int, key []byte) {
 	if class == 'm' || strings.HasPrefix(event, "xgroup-") && c.step.find(db, key) == nil {
 		return
@@ -194,9 +196,12 @@ func (c Captures) record() {
 		backlog := Backlog{c, sc}
 		wasHigh := backlog.High()
 		sc.outbox.Add(c.m.chain, changes)
+		// End the entry after this operation, so that the primary can delay the remaining writes.
+		// This uses the mechanism that ends an entry for blocked clients (wait_awaited.go).
 		if !wasHigh && backlog.High() && c.m.awaited.hashes != nil && c.m.runs.Has(rules.BacklogStops) {
 			c.m.awaited.changed = true
 		}
+		// Nothing is delivered for an inactive capture, so its full outbox would block writes.
 		if size := sc.outbox.Bytes(); size > overflowBacklog || size > MaxBacklog && !sc.Active {
 			c.restart(sc, capture.Overflow)
 		}

@@ -91,7 +91,9 @@ func (s captureStreams) reindex() {
 		}
 	}
 	s.listNames()
-	s.stale = nil // An empty map stays until the end of the entry, which must review the catalog.
+	// s.streams stays non-nil even if it is empty. That keeps inUse true, so that endEntry still
+	// runs and reviews the catalog.
+	s.stale = nil
 }
 
 func (s captureStreams) listNames() {
@@ -101,7 +103,7 @@ func (s captureStreams) listNames() {
 	}
 }
 
-// release ends the cost of captures once there are no streams.
+// release drops the index if it is empty, so that inUse can become false.
 func (s captureStreams) release() {
 	if len(s.streams) == 0 {
 		s.streams = nil
@@ -119,8 +121,8 @@ func (s captureStreams) where(match func(*catalog.Capture) bool) (found []*catal
 	return found
 }
 
-// writable reports whether the shard may change a stream. While a cross-shard transaction has locked
-// it, the write-back would erase the change.
+// writable reports whether the shard may change a stream. It may not while a cross-shard
+// transaction has locked the stream, because the transaction's result would overwrite the change.
 func (s captureStreams) writable(def *catalog.Capture, slot uint16) bool {
 	return s.m.serves(int(slot)) && s.Records() &&
 		(!s.m.KeyLoans.lentEntry(def.DB, def.Name) || planted.On(planted.LockedStreamFilled))
@@ -191,7 +193,7 @@ func (s captureStreams) announce(class byte, event string, db int, key []byte) {
 	m.client = 0
 	m.modified(db, key)
 	m.client = client
-	m.changed-- // Files do not contain the stream.
+	m.changed-- // RDB files omit the stream, so this is not an unsaved change.
 	m.notify(class, event, db, key)
 }
 
@@ -231,8 +233,9 @@ func (s captureStreams) copyTo(next *Machine) {
 	}
 }
 
-// swapping prepares a database for SWAPDB, which can only meet a capture that was created after its
-// check. The stream is created again.
+// swapping deletes the streams of a database before SWAPDB. SWAPDB is refused while there are
+// captures, so this affects only one that was created after that check. Its stream is created again
+// at the end of the entry.
 func (s captureStreams) swapping(db int) {
 	s.delete(func(def *catalog.Capture) bool { return def.DB == db })
 	s.replaced(db)

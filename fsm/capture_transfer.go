@@ -14,10 +14,13 @@ import (
 // The sender therefore attaches a vector, which identifies the changes that are still undelivered,
 // and the receiver's later changes wait for those.
 //
-// This file has what captures add to keys that pass between shards. The coordinating shard records a
-// whole cross-shard transaction, and its participants record nothing.
+// This file has what captures add to keys that pass between shards. In a cross-shard transaction,
+// the participants lock their keys and send them to a coordinating shard, which runs the commands
+// and returns the new values in write-backs. That shard records the whole transaction, and the
+// participants record nothing.
 
-// These name the notes that accompany locked keys. Write-backs have only the first.
+// These name the notes that accompany locked keys. A note is metadata that is encoded as one more
+// key (noteFor). Write-backs have only the first.
 const (
 	vectorsName = "vectors"
 	factsName   = "captured"
@@ -140,9 +143,10 @@ func (c Captures) appendVectors(b *runningTx, back [][]HeldKey) {
 	}
 }
 
-// defersFieldExpiry reports whether a hash keeps its expired fields until it is unlocked. Their
-// deletion could not be ordered against the item of the coordinating shard, and delegated commands run
-// at an earlier time.
+// defersFieldExpiry reports whether a locked hash keeps its expired fields until it is unlocked.
+// There are two reasons. A capture could not order their deletion against the change that the
+// coordinating shard records. And the write-back may contain commands, which run at the earlier
+// time of the commit, when the fields may still have existed.
 func (c Captures) defersFieldExpiry(db int, key []byte) bool {
 	return c.m.KeyLoans.lentEntry(db, string(key)) && (c.m.runs.Has(rules.Delegation) || c.matching(db, key) != 0)
 }

@@ -16,7 +16,8 @@ import (
 // The catalog holds the definitions that all shards need. It could be stored in the control group,
 // but a single node has none, and regions do not share it. Instead:
 //
-//   - The master is a hidden key in slot 0, so it follows that slot through migration and regions.
+//   - The authoritative copy (the "master") is a hidden key in slot 0, so it follows that slot
+//     through migration and regions.
 //   - Every shard has a versioned copy, and accepts only newer versions. Primaries exchange their
 //     copies (node/internal/captures), and the last batch of a migration carries the sender's.
 //   - The shard that serves slot 0 keeps its copy equal to the master. If another copy is ahead,
@@ -28,7 +29,8 @@ import (
 // CatalogSlot is the slot of the catalog's master.
 const CatalogSlot = 0
 
-// catalogOwner owns the master and the marks of streams in keyspace.Aside.
+// catalogOwner owns the master in keyspace.Aside, and the hidden keys that identify the streams of
+// captures (capture_stream.go).
 const catalogOwner = 0x636174616c6f67 // "catalog"
 
 var catalogKey = keyspace.AsideKey(hashslot.Tag(CatalogSlot), catalogOwner, nil)
@@ -52,7 +54,8 @@ func (k catalogKeeper) install(next catalog.Catalog) {
 	k.m.Captures().redefine()
 }
 
-// decides reports whether this region changes the master, as opposed to receiving it.
+// decides reports whether this region changes the master, as opposed to receiving it. In an
+// active-active database, only one region does (Homes.Steward).
 func (k catalogKeeper) decides() bool {
 	state := k.m.region.state
 	return !state.IsCopy() && (!state.Merges() || state.Homes.Steward)

@@ -87,7 +87,7 @@ func fence(c *frame) {
 	case ops == nil || slices.ContainsFunc(ops, func(op Op) bool { return CheckFenced(op.Cmd, op.Args) != "" }):
 		c.Error(ErrFenceCommand)
 		return
-	case c.m.Scripting.dryRun != nil: // It has no marks, and only looks for keys.
+	case c.m.Scripting.dryRun != nil: // A dry run has no effect, and lacks the marks (discover.go).
 	case !c.admitFenced(token, ops):
 		return
 	case at == 4:

@@ -119,7 +119,8 @@ func parseAcquire(c *ReadCall) (ttl int64, w Wait, ok bool) {
 	}
 	e := c.Peek(c.Args[2])
 	if e != nil && e.Kind() == keyspace.KindString && string(e.Str(nil)) == w.Resume {
-		return ttl, Wait{}, true // The earlier wait has been granted the lease.
+		// RESUME repeats an earlier wait of this holder, which already has the lease. Do not block.
+		return ttl, Wait{}, true
 	}
 	return ttl, w, true
 }
@@ -158,7 +159,8 @@ func acquireLease(c *frame) {
 	}
 	c.PutString(key, c.Args[3], false)
 	c.Changed('$', "set", key)
-	mark := lease.Mark{Kind: lease.Held, Token: l.nextToken(slot), TTL: ttl} // See Leases.endEntry.
+	// Leases.endEntry sets the deadline.
+	mark := lease.Mark{Kind: lease.Held, Token: l.nextToken(slot), TTL: ttl}
 	hiddenKeys{l.m}.set(markName(c.DB, key), mark.Append(nil))
 	c.Propagate(wordSet, key, c.Args[3])
 	c.m.Stats.LeasesGranted.Add(1)
@@ -171,8 +173,9 @@ func (l Leases) nextToken(slot uint16) int64 { return l.takeToken(slot, l.m.now)
 
 const tokensPerMillisecond = 10
 
-// takeToken uses up a token that stands for the given time or a later one. If several regions write,
-// each stores its own last token, because the latest write need not be the highest.
+// takeToken uses up a token that stands for the given time or a later one. If several regions
+// write, each stores its last token under its own key. With a shared key, the latest write would
+// win, and it need not have the highest token.
 func (l Leases) takeToken(slot uint16, ms int64) int64 {
 	own, token := 0, max(l.lastToken(slot)+1, tokensPerMillisecond*ms)
 	if s := l.m.region.state; s != nil {

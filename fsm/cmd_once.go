@@ -164,6 +164,8 @@ func once(c *frame) {
 		c.Error(errOnceFull)
 		return
 	}
+	// Storing the reply takes memory. If the process has almost none left (see DenyGrowth), refuse
+	// even a command that needs none itself.
 	cannotKeep := c.m.exhausted && !c.m.cannotRefuse()
 	for _, args := range o.commands {
 		if cmd := lookupCommand(args).For(args); cannotKeep || c.m.refuses(&Op{Cmd: cmd, Args: args, DB: c.DB}) {

@@ -20,8 +20,9 @@ func HasEarlierHash(level rules.Level) bool { return level == rules.RedisModules
 // auxRedisHash is in the base of append-only files, unless their writer has the earlier hash.
 const auxRedisHash = "quorate-redis-hash"
 
-// noteHash sets EarlierHash from an auxiliary field. Release 0.7.0 cannot be told from Redis 7.0.15. That
-// propagates all items, so either hash works for it.
+// noteHash sets EarlierHash from an auxiliary field. Release 0.7.0 writes the redis-ver 7.0.15, and
+// in later releases, auxRedisHash follows and overrides that. A real Redis 7.0.15 is thus taken for
+// release 0.7.0. That is harmless: Redis propagates all items, so either hash works.
 func (n *Loaded) noteHash(rec *rdb.Record) {
 	if name := string(rec.Name); name == "redis-ver" || name == auxRedisHash {
 		n.EarlierHash = string(rec.Text) == "7.0.15"

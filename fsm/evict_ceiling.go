@@ -31,8 +31,9 @@ func (c *ceiling) lower(usage, limit int64) {
 	}
 }
 
-// Delays follows an eviction that is Short and not Gradual. It reports whether commands that have
-// waited for that many entries must wait for this one too. If not, it raises the ceiling.
+// Delays is called if one entry cannot evict enough keys (Eviction.Short), unless the usage is
+// already falling steadily (Eviction.Gradual). It reports whether commands that have waited for
+// that many rounds of eviction must wait for this one too. If not, it raises the ceiling.
 func (c *ceiling) Delays(rounds int) bool {
 	if rounds>>c.rises < EvictRounds {
 		return true

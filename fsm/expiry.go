@@ -12,12 +12,19 @@ import (
 // handlers never see expired data. Each entry also deletes a limited number of expired keys and
 // fields that no command touches. Reads change nothing. They see a hash through call.LiveHash,
 // which skips expired fields.
+//
+// Commands from a followed server, another region or a slot migration are an exception, because
+// their sender decides what has expired (callHost.KeepsExpired).
+//
+// The feed collects the deletions as commands for Redis replicas and append-only files.
 
 // expireFields deletes up to most expired fields of a hash, and the key if no field remains. It
 // returns the number of deleted fields.
 func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int) (n int) {
 	key, h := []byte(e.Key()), e.Hash()
 	records := Region{m}
+	// If another region may have renewed the fields, record them with their values instead of as
+	// deletions, so that a renewal can bring them back (region_expiry.go).
 	hides := records.renewableElsewhere(db, key)
 	if hides {
 		defer records.suppressMutations()()
@@ -73,7 +80,9 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 // expireDue deletes expired keys, earliest first, and then expired hash fields, up to a total of
 // budget.
 func (m *Machine) expireDue(budget int) {
-	// Parking does not use the budget: a replica restored from a snapshot has nothing parked yet.
+	// Keys that may not expire here now, such as those of another shard's slots, are "parked":
+	// moved out of the way in the expiry index. That must not use the budget, because replicas
+	// would diverge: one that was restored from a snapshot has nothing parked yet.
 	foreign := func(slot uint16) bool { return m.runs.Has(rules.OwnerExpires) && !m.serves(int(slot)) }
 	for budget > 0 {
 		db, slot, key, ok := m.ks.NextExpired(m.now)

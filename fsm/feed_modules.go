@@ -22,6 +22,8 @@ import (
 // If no commands express an effect, the feed sends the whole value. For a large value, that would
 // stall the shard, so the original effect is exported as one that only Quorate understands. A Redis
 // replica is then disconnected, and gets the value with its next full synchronization.
+//
+// A link is a key that a value names: one end of a compaction rule between two time series.
 
 // The memory, in bytes, of the largest value that replaces an effect.
 const (
@@ -29,8 +31,8 @@ const (
 	largestBrief  = 8 << 10 // See KeepEffectsBrief.
 )
 
-// KeepEffectsBrief tells the feed whether its consumers lack Redis's modules. A write to part of a value
-// then rarely exports all of it. Call it after Record.
+// KeepEffectsBrief tells the feed whether its consumers lack Redis's modules. If so, only values up
+// to largestBrief are sent whole in place of a write to a part of them. Call it after Record.
 func (m *Machine) KeepEffectsBrief(brief bool) {
 	if m.feed != nil {
 		m.feed.brief = brief
@@ -63,7 +65,9 @@ func (x exports) translate(f *feed, db int, args [][]byte) bool {
 		}
 		x.noteLinks(db, args[2], nil)
 		f.append(db, args)
-		f.resend(db, e) // If the value is too large, they have also disconnected the replica.
+		// Restore the links by sending the whole value. If it is too large for that, the effects
+		// that removed them have already disconnected the Redis replica.
+		f.resend(db, e)
 		return true
 	}
 	if cmd.Group != "module" {
@@ -141,6 +145,7 @@ func (f *feed) resend(db int, e *keyspace.Entry) bool {
 	return true
 }
 
+// writeForQuorate exports an effect unchanged, and records that Redis cannot apply it.
 func (f *feed) writeForQuorate(db int, e *keyspace.Entry, args [][]byte) {
 	_, portable := e.RedisModule()
 	if r := (Requirement{InFiles: portable}); !f.required.has(r) {

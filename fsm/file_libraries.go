@@ -37,7 +37,7 @@ func MergeLibraries(codes []string) (kept, omitted []string) {
 	return kept, omitted
 }
 
-// fileLibraries returns the libraries for a file. The shard with the catalog's master takes
+// fileLibraries returns the libraries for a file. The shard that serves slot 0 (CatalogSlot) takes
 // precedence, and shards without slots count only if there are no others.
 func fileLibraries(parts []SnapshotPart, fetched []*FetchedPart) []string {
 	var serving, emptied [][]string

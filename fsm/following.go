@@ -191,10 +191,13 @@ func (m *Machine) runStream(tx []Op, reply *resp.Writer, seed *Rand) {
 		return
 	}
 	next.Host, next.Port, next.Step = m.following.Host, m.following.Port, next.Step+1
-	if len(m.captures.all) > 0 { // They would have to refuse some of the other server's writes.
+	// Drop all change captures (CHANGES CREATE). They would have to refuse some of the other
+	// server's writes.
+	if len(m.captures.all) > 0 {
 		catalogKeeper{m}.commit(nil)
 		m.Captures().endEntry()
 	}
+	// The other server has already made these writes, so the refusals for clients do not apply.
 	refusal, deny := m.writeRefusal, m.deny
 	m.streaming, m.writeRefusal, m.deny = true, NoRefusal, 0
 	reply.Array(len(tx))

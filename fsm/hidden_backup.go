@@ -83,7 +83,8 @@ func (h hiddenKeys) deleteReplies() {
 	h.m.ks.Settle()
 }
 
-// hiddenCommand has a reach that makes it wait for key locks.
+// hiddenCommand names no keys. It declares ChangesAll, so that it waits for the key locks of all
+// cross-shard transactions.
 var hiddenCommand = &Command{Write: onWrite(mergeHidden), Level: rules.StagedRestore, Binary: true, Reach: ChangesAll,
 	Spec: command.Spec{Name: "#HIDDEN", Arity: 2}}
 

@@ -24,6 +24,8 @@ var _ call.ExtendedHost = callHost{}
 
 func (h callHost) Shard() call.Shard {
 	m := h.f.m
+	// Other regions may be at a lower feature level, so their commands (streaming, but not
+	// following) always create filters with the earlier hash. See hash.go in package sketchcmd.
 	s := call.Shard{
 		Databases: m.Databases.number(), Cluster: m.slotted, Replaying: m.Scripting.verbatim(), Stats: m.Stats,
 		Partial:     m.owned != nil && !m.owned.All(),
@@ -88,7 +90,8 @@ func (h callHost) AddChanges(n int) int64 {
 }
 
 func (h callHost) Missed(key []byte) {
-	// A read that is aged or lacks keys of other shards runs again, and raises the event then.
+	// A read runs again if it has seen an expiry that is not committed yet (aged), or lacks keys of
+	// other shards. It raises the event then.
 	if f := h.f; !f.aged && !f.wanted.any() && listened(f.m) && (f.m.scratch == nil || f.attempt != nil) {
 		outletOf(f.m).event(f.holder(), 'm', "keymiss", f.DB, key)
 	}

@@ -10,8 +10,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A lease is a string key with a fencing token and a deadline; docs/leases.md states the guarantees.
-// Two ways to store it were considered:
+// A lease is a string key with a fencing token and a deadline; docs/leases.md states the
+// guarantees. Keys that were written with FENCE ATTACH are "attached" to it, and are deleted when
+// it ends. Two ways to store the token, the deadline and the attachments were considered:
 //
 //  1. A table in the machine. Snapshots, slot migration, rollback and regions would each need a new
 //     format for it.
@@ -138,7 +139,8 @@ func (l Leases) maintains(db int, key []byte) bool {
 	if b := m.KeyLoans.step; b.has(db, key) {
 		return b.has(keyspace.Aside, markName(db, key))
 	}
-	// A write-back can arrive after the region has stopped writing the key.
+	// The result of a cross-shard transaction that has locked the key can arrive after the region
+	// has stopped writing it.
 	return l.writer(key) != OtherRegion || m.KeyLoans.lentEntry(db, string(key))
 }
 

@@ -33,7 +33,7 @@ type leaseClock struct {
 	reading int64
 }
 
-// OutageShare is the fraction of its TTL that a lease loses at most while it cannot be renewed.
+// OutageShare is a divisor: while a lease cannot be renewed, it loses at most TTL/OutageShare.
 const OutageShare = 5
 
 // expiredPerEntry is the number of deleted keys after which an entry expires no further lease.
@@ -95,8 +95,9 @@ func (l Leases) setDeadline(r *lease.Record, deadline int64) {
 	l.stale = l.stale[:known]
 }
 
-// endEntry starts and stops countdowns according to the shard's authority, and expires leases.
-// Authority is not reviewed earlier, because one change of slots can take several operations.
+// endEntry expires leases. It first starts the countdowns of those over which the shard has
+// authority (Leases.decides), and stops the others. That is not done earlier, because one change of
+// slots can take several operations.
 func (l Leases) endEntry() {
 	if l.reviewAll {
 		for r := range l.index.All() {
@@ -115,7 +116,8 @@ func (l Leases) endEntry() {
 			return
 		}
 		if l.m.KeyLoans.lentEntry(r.DB, r.Name) && !planted.On(planted.LockedLeaseExpires) {
-			l.index.Postpone(r) // See unlocked.
+			// A cross-shard transaction has locked the lease. It expires in Leases.unlocked.
+			l.index.Postpone(r)
 			continue
 		}
 		deleted += 1 + l.index.AttachedTo(r.Key, r.Token)

@@ -13,8 +13,9 @@ import (
 // a cross-shard transaction has locked them. Each has a "mark": a hidden key with the lease's token
 // and deadline, or with the name of the lease to which the key is attached.
 //
-// In a cross-shard transaction, marks stay with their shard, which updates them at write-back.
-// Sending a mark with each key would work too, but would cost every transaction more.
+// The transaction runs in another shard (the "coordinating shard"), which returns the new values in
+// a write-back. Marks stay with their own shard, which updates them then. Sending a mark with each
+// key would work too, but would cost every transaction more.
 //
 //   - FENCE and LEASE INFO lock the lease for reading, and get a summary of its mark. A locked lease
 //     can be renewed, but does not expire.
@@ -94,7 +95,8 @@ func (l Leases) unlocked(k *lockedKey) {
 	}
 }
 
-// recreatedName names the note that lists the keys that a transaction deleted and created again.
+// recreatedName names the note that lists the keys that a transaction deleted and created again. A
+// note is metadata in a write-back (noteFor).
 const recreatedName = "recreated"
 
 // noteCreated records that the transaction has created a key. b may be nil.

@@ -44,8 +44,8 @@ func (o *Outgoing) splits(e *keyspace.Entry) bool {
 	return o.InParts && e.MemUsage() >= knob.PartsFrom.Of(partsFrom) && e.Large()
 }
 
-// beginParts starts to send a value in parts. It returns false if the key is already dirty, because
-// Again will copy it anyway.
+// beginParts starts to send a value in parts. It returns false if the key has changed and is
+// waiting to be resent ("dirty"), because Outgoing.Again will copy it anyway.
 func (o *Outgoing) beginParts(db int, e *keyspace.Entry) bool {
 	p := &movedParts{key: watchedKey{db, strings.Clone(e.Key())}, room: 1, head: o.appendHead(nil, partOfKey, db, e), bytes: e.MemUsage()}
 	if _, changed := o.dirty[p.key]; changed {

@@ -15,8 +15,9 @@ import (
 // the slots once, and Again then resends the keys that have changed. It is not replicated, and ends
 // if the primary changes.
 //
-// The alternative was to stream the changes from the feed. They would have to be ordered against
-// the scan, and a counter that is incremented a thousand times would be sent a thousand times.
+// The alternative was to stream the write commands, as for a Redis replica. They would have to be
+// ordered against the scan, and a counter that is incremented a thousand times would be sent a
+// thousand times.
 //
 // Next and Again need the shard's read lock. An Outgoing is not safe for concurrent use.
 type Outgoing struct {
@@ -32,8 +33,8 @@ type Outgoing struct {
 	InParts   bool
 	parts     *movedParts // The value that is being sent in parts, or nil.
 	hot       map[watchedKey]*hotKey
-	sealed    bool   // See Seal.
-	sentEpoch uint64 // The epoch of the last Standing that was sent.
+	sealed    bool   // The slots no longer accept writes.
+	sentEpoch uint64 // The region membership epoch that was last sent; see appendStanding.
 
 	scriptsSent int            // the length of the script cache's prefix that was sent: see script_moved.go
 	lastScript  *script.Script // the last script of that prefix
@@ -182,7 +183,7 @@ func (o *Outgoing) Again(dst []byte, bytes int) (_ []byte, keys int, more bool, 
 	return dst, keys, false, nil
 }
 
-// These are the kinds of records in a chunk:
+// Each call of Next or Again produces a chunk. These are the kinds of records in it:
 //
 //	deletedKey  name
 //	wholeKey    name, expiry, length (8 bytes), payload of rdb.AppendWholeDump

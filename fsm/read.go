@@ -22,6 +22,8 @@ import (
 // errors.
 func (m *Machine) Read(u *Unit, now int64, seed uint64) (good bool) { return m.read(u, now, seed, nil) }
 
+// read implements Read. If a is not nil, the batch's scripts are being tried as reads
+// (script_try.go). It then also returns false if one of them reaches a write.
 func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) {
 	if m.Transfer.Misrouted(u) {
 		u.Ran, u.Missing = 0, 0
@@ -35,7 +37,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	c := u.call
 	defer func() {
 		*c = frame{}                // Do not retain the machine, which may be replaced.
-		if good && u.Missing == 0 { // A measured read runs again.
+		if good && u.Missing == 0 { // If Unit.Measure has omitted strings, the read runs again.
 			u.held.notify()
 		}
 		u.held = attempt{}

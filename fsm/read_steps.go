@@ -82,7 +82,9 @@ func (u *Unit) Finish(rlock sync.Locker) {
 			m.Stats.Panics.Add(1)
 		}
 	}()
-	u.MarkReported() // Only now may the batch turn out to be too large.
+	// Read has already counted the hits and sent the events. If the reply now exceeds Unit.Measure,
+	// the batch runs again, and must not repeat them.
+	u.MarkReported()
 	u.gatherSteps(rlock)
 	u.Reply.Most, u.Reply.From = u.Measure, mark
 	s.Finish()

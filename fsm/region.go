@@ -36,7 +36,9 @@ import (
 // has been active-active, keys permanently have timestamps (region_merges.go), and deltas are built
 // from mutation records instead of effects (region_mutations.go).
 //
-// A transaction of these lines installs a newer RegionState:
+// The region membership ("roster") lists the regions and their roles. One shard, the "first shard",
+// stores it, and every shard has the part that it needs, the Standing. A logged transaction with
+// these lines installs a newer version (RegionState):
 //
 //	#roster <epoch>    the epoch that the shard must currently have, or * for any
 //	#text <base64>     repeated; the Standing, and for the first shard the region membership
@@ -108,8 +110,8 @@ type regionPart struct {
 
 	complete         atomic.Int64                  // See Region.Complete.
 	incomingComplete int64                         // The same for slots that are migrating here.
-	progress         atomic.Pointer[pieces.Answer] // Valid only for its View and Since.
-	held             atomic.Pointer[pieces.Answer] // Likewise.
+	progress         atomic.Pointer[pieces.Answer] // See Region.Progressed.
+	held             atomic.Pointer[pieces.Answer] // See Region.Holds.
 	totals           atomic.Pointer[pieces.Answer] // A cache, valid only at its Index.
 }
 
@@ -244,7 +246,8 @@ func (r Region) setState(next *RegionState) {
 	}
 	if anew {
 		m.region.complete.Store(0)
-	} else if before.Writes && !before.Merges() { // No other region has acknowledged writes so far.
+	} else if before.Writes && !before.Merges() {
+		// This region was the only writer until now, so it has all acknowledged writes.
 		m.region.complete.Store(m.now)
 	}
 	for slot := uint16(0); before.Has() && (anew || before.Merges() != next.Merges()) && slot < hashslot.Count; slot++ {
@@ -300,6 +303,8 @@ func (r Region) vectorAndOrigin(dst stamp.Vector, slot uint16) (stamp.Vector, st
 
 func (r Region) setVector(slot uint16, v stamp.Vector) { r.setVectorAndOrigin(slot, v, 0) }
 
+// setVectorAndOrigin stores a slot's hidden key. Its value is Standing.Since as a uvarint, the
+// vector, and the origin as a uvarint unless that is zero.
 func (r Region) setVectorAndOrigin(slot uint16, v stamp.Vector, origin stamp.Stamp) {
 	var name [32]byte
 	var room [96]byte

@@ -18,12 +18,14 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file applies deltas and full copies of slots from another region. They are logged as a
-// transaction, so data and version vector change atomically, and nothing is applied twice after a
-// change of primary:
+// A delta holds one log entry's changes to one hash slot, and a slot's version vector records which
+// writes it contains. This file applies deltas and full copies of slots from another region. They
+// are logged as a transaction, so data and version vector change atomically, and nothing is applied
+// twice after a change of primary:
 //
 //	#from <epoch> <complete> <since>
-//	    comes first; the transaction runs only at this membership epoch
+//	    comes first; the transaction runs only at this epoch of the region membership;
+//	    the other two are the arguments for Region.Complete
 //	#piece <slot> <before> <stamp> <writes>
 //	    a delta; the following commands run if the slot's newest timestamp is <before>
 //	#merge <slot> <before> <vector> <parts> <digest>
@@ -260,6 +262,8 @@ func hexNumber(word []byte) uint64 {
 	return n
 }
 
+// applyDelta runs #piece. A delta that the slot already has counts as taken. One that does not
+// directly follow the slot's newest write is rejected.
 func (a *arriving) applyDelta(slot uint16, words [][]byte, commands []Op) (taken bool) {
 	var room [4]stamp.Seen
 	v := a.Vector(room[:0], slot)

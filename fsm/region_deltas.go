@@ -21,7 +21,9 @@ import (
 // slot, and effects with keys in several slots are split. If several regions write, deltas are
 // built from mutation records instead (region_mutations.go).
 
-// largestDelta is the size above which a delta has no body. Larger values are not even serialized.
+// largestDelta limits the size of one effect, and twice that limits all deltas of an entry. A delta
+// that exceeds either has no body, and its receiver copies the whole slot instead. Larger values
+// are not even serialized.
 const largestDelta = converge.LargestPiece
 
 // slotEffects are the effects of the running entry.

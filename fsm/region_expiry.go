@@ -38,7 +38,8 @@ func (r Region) Unsettled(slot uint16, others []Horizon) (is bool) {
 	if s := r.State(); !s.Merges() || !s.Writes || !r.m.serves(int(slot)) {
 		return false
 	}
-	// Most slots have no queue, so this spares the look at the slot's vector.
+	// Region.slot would read the slot's version vector. That is not needed here, and most slots
+	// have no queued deletions.
 	queue := converge.Slot{Keyspace: r.m.ks, Number: slot, Now: r.m.now}
 	queue.Deletable(others, func(int, []byte, converge.Deed) bool {
 		is = true
@@ -66,14 +67,17 @@ func (a *arriving) settle(slot uint16, text []byte) bool {
 }
 
 // renewableElsewhere reports whether another region's EXPIRE may be on its way for a key of this
-// shard. That excludes keys that are transferred or have a primary region.
+// shard. That excludes keys that only one region writes, and those that another shard has
+// transferred here for a cross-shard transaction.
 func (r Region) renewableElsewhere(db int, key []byte) bool {
 	s := r.State()
 	return s.Merges() && r.m.runs.Has(rules.DeferredExpiry) && db != keyspace.Aside &&
 		s.Homes.writer(key) == Everybody && r.stamps(db, hashslot.Of(key), key)
 }
 
-// recordExpiry records that a key is about to be deleted because it has expired.
+// recordExpiry records that a key is about to be deleted because it has expired. If another region
+// may renew it, or is responsible for deleting it, the record includes the value, and the key is
+// only hidden.
 func (r Region) recordExpiry(db int, key []byte) {
 	m, slot := r.m, hashslot.Of(key)
 	e := m.ks.DB(db).Find(slot, key)

@@ -31,8 +31,8 @@ type KeyHome struct {
 	Writer  Writer `json:"writer"`
 }
 
-// Homes assigns keys to their primary regions. It is part of the Standing once the database has
-// been active-active.
+// Homes assigns keys to their primary regions. Every shard has it in its region state (Standing)
+// once the database has been active-active.
 type Homes struct {
 	Patterns []KeyHome `json:"patterns,omitempty"` // The first match applies.
 	Rest     Writer    `json:"rest"`

@@ -26,6 +26,9 @@ import (
 //	    merges a full copy (origin, vector and body) from the following SET or from staged parts
 //	#tidy <slot>
 //	    removes the obsolete CRDT metadata for which this region is responsible
+//
+// A slot's version vector records which writes of each region it contains. Its origin is the
+// timestamp of the data that it had before the database became active-active.
 
 // marksHost implements converge.Host. "Marks" are the timestamps and other CRDT metadata of keys.
 type marksHost struct {
@@ -57,6 +60,8 @@ func (h marksHost) Run(db int, args [][]byte) bool {
 	return h.arriving.runAll(0, []Op{{Cmd: findWrite(args), Args: args, DB: db, Slot: -1}})
 }
 
+// ExpireAt returns the expiry of a key. While a cross-shard transaction has locked the key, that is
+// stored in the lock instead of the entry.
 func (h marksHost) ExpireAt(db int, e *keyspace.Entry) int64 {
 	if loans := &h.m.KeyLoans; loans.lentEntry(db, e.Key()) {
 		return loans.locked[watchedKey{db, e.Key()}].expireAt
