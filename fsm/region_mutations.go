@@ -109,13 +109,14 @@ func (r Region) shares(key []byte) bool {
 const mutationsName = "deeds"
 
 // attachMutations moves the records for other shards' keys into changed, which holds the write-back
-// for each participant.
+// for each participant. Only keys whose whole value was transferred need them. For the others, the
+// participant runs commands from the write-back, which produce their own records.
 func (r Region) attachMutations(b *runningTx, changed [][]HeldKey) {
 	e, texts := &r.m.region.effects, make([][]byte, len(changed))
 	e.all = slices.DeleteFunc(e.all, func(one slotEffect) bool {
 		if one.borrowed {
 			converge.EachDeed(e.text[one.from:one.to], func(db int, key []byte, _ converge.Deed) {
-				if k := b.keys[watchedKey{db, string(key)}]; k.sent == sendsValue { // Commands make their own.
+				if k := b.keys[watchedKey{db, string(key)}]; k.sent == sendsValue {
 					texts[k.participant] = append(texts[k.participant], e.text[one.from:one.to]...)
 				}
 			})
@@ -129,8 +130,9 @@ func (r Region) attachMutations(b *runningTx, changed [][]HeldKey) {
 	}
 }
 
-// acceptMutations records the mutations that arrive with the write-back of lo. It must run before
-// the keys get their new values.
+// acceptMutations runs in a participant when the write-back for its key locks lo arrives. It
+// records the mutations in the write-back, and derives one for each changed key that has none. It
+// must run before the keys get their new values.
 func (r Region) acceptMutations(lo *lockSet, changed []HeldKey) {
 	told := map[watchedKey]bool{}
 	isLent := func(db int, key []byte) bool {
@@ -148,7 +150,9 @@ func (r Region) acceptMutations(lo *lockSet, changed []HeldKey) {
 	for _, h := range changed {
 		switch _, note := metadataName(&h); {
 		case note, !isLent(h.DB, h.Key):
-		case r.holdsOwnObject(&h): // A change through a link has left no record.
+		case r.holdsOwnObject(&h):
+			// A command may have changed the object without naming its key, as TS.ADD does with the
+			// destination of a compaction rule. That leaves no record.
 			r.record(h.DB, h.Key, converge.Replace())
 		case told[watchedKey{h.DB, string(h.Key)}]:
 		case h.Value == nil && h.Aside == nil:
@@ -159,14 +163,16 @@ func (r Region) acceptMutations(lo *lockSet, changed []HeldKey) {
 	}
 }
 
-// holdsOwnObject reports whether a key that returns held an object that only this region writes.
+// holdsOwnObject reports whether a key in a write-back held an object (a value of a registered
+// type, such as a time series) that only this region writes.
 func (r Region) holdsOwnObject(h *HeldKey) bool {
 	e := r.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key)
 	return e != nil && e.Kind() == keyspace.KindObject && r.State().Homes.writer(h.Key) == ThisRegion
 }
 
-// wasRead reports whether a key that returns changed, but without a mutation record, is a shared
-// stream. Its consumer groups have then read from it, which is local to this region.
+// wasRead is for a key that a write-back changes without a mutation record. It reports whether that
+// key is a stream that all regions write. The change is then a read by its consumer groups, which
+// is local to this region.
 func (r Region) wasRead(h *HeldKey) bool {
 	shared := r.shares(h.Key)
 	e := r.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key)

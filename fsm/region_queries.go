@@ -15,8 +15,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file answers the queries of replication between regions, such as those for deltas, version
-// vectors and full copies of slots.
+// This file answers the queries of replication between regions. They ask for deltas ("pieces"),
+// each of which is one log entry's change to one slot, for version vectors, which tell which writes
+// a slot contains, and for full copies of slots. A view is a hash of the region membership. A shard
+// whose view differs from that of a query returns no replication data.
 //
 // A query is a read command whose key only selects a slot. Any node therefore routes it to the
 // right shard like a client's read, and it sees all acknowledged writes.
@@ -47,8 +49,8 @@ func AwaitsPieces(u *Unit) *pieces.Question {
 	return nil
 }
 
-// AsksRegion reports whether a batch is a question about regions. Its answer describes whole entries,
-// because an entry's deltas are made at its end.
+// AsksRegion reports whether a batch is such a query. Its answer covers only log entries that have
+// been applied completely, because an entry's deltas are created at its end.
 func AsksRegion(u *Unit) bool { return len(u.Ops) == 1 && u.Ops[0].Cmd == askCommand }
 
 // AsksMembership reports whether a batch reads only the region membership or the shard's totals. Those are
@@ -127,11 +129,14 @@ func (r Region) Progressed(view, since uint64, all []pieces.Progress) {
 	r.m.region.progress.Store(&pieces.Answer{View: view, Since: since, Progress: all})
 }
 
-// Holds publishes the primary's reorder buffer: Pieces and Rounds, with the View and Since for
+// Holds publishes the primary's reorder buffer, which has the deltas that it has fetched from other
+// regions but cannot apply yet. held has Pieces and Rounds, and the View and Since (see Serves) for
 // which they are valid. The read lock suffices.
 func (r Region) Holds(held *pieces.Answer) { r.m.region.held.Store(held) }
 
-// held answers with the buffered deltas that have not been applied yet.
+// held answers with the buffered deltas that have not been applied yet. Count is the number of
+// those that belong to a transaction. A shard that serves a slot below q.After returns only that
+// count.
 func (r Region) held(a *pieces.Answer, q *pieces.Question) {
 	held := r.m.region.held.Load()
 	if held == nil || held.View != a.View || held.Since != a.Since {
@@ -272,6 +277,7 @@ func (r Region) copySlots(a *pieces.Answer, q *pieces.Question) {
 			r.eachKey(slot, func(db int, key []byte) {
 				h := r.m.dumpKey(db, key)
 				if k := r.m.KeyLoans.locked[watchedKey{db, string(key)}]; k != nil {
+					// While a key is locked, its expiry time is stored in the lock.
 					h.ExpireAt = k.expireAt
 				}
 				c.Body = pieces.AppendCommand(c.Body, db, h.op().Args...)

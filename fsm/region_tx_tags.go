@@ -20,16 +20,17 @@ import (
 //
 // This file assigns transaction tags (pieces.Bond). If an operation writes several slots, their
 // deltas get a common tag, so that other regions apply them atomically (region_bundles.go). All
-// such operations of an entry share one tag. A cross-shard transaction has its own, which is sent
-// with the write-backs, because the participants create their deltas only then.
+// such operations of an entry share one tag, except that those with a flush share a second one. A
+// cross-shard transaction has its own. That tag is sent with the write-backs, which return the
+// changed keys to the participating shards, because those create their deltas only then.
 //
 // The end of the file implements notes, which carry such metadata among transferred keys.
 
 // tagOfEntry is a placeholder for the entry's tag, whose slots can be counted only at its end.
 var tagOfEntry = pieces.Bond{ID: 1}
 
-// tagOfFlushes is tagOfEntry for operations with a flush. It is separate, because some regions do
-// not get it.
+// tagOfFlushes is tagOfEntry for the other writes of operations that include a flush or swap. It is
+// separate, because regions at an earlier feature level must not get it (see unbindFlushes).
 var tagOfFlushes = pieces.Bond{ID: 2}
 
 // endStep tags the effects of the operation that has just ended, if they span several slots.
@@ -46,7 +47,8 @@ func (e *slotEffects) endStep() {
 	e.step, e.sweeps = len(e.all), false
 }
 
-// binds reports whether the effect can have a tag.
+// binds reports whether the effect can have a tag. It cannot if it may turn out to change nothing
+// (looks), or is itself part of a flush or swap (sweeps).
 func (one slotEffect) binds() bool { return !one.looks && !one.sweeps }
 
 // bind tags effects, unless they already have the tag of a cross-shard transaction.
@@ -59,6 +61,7 @@ func bind(some []slotEffect, b pieces.Bond) {
 }
 
 // entryTag resolves the placeholder tagOfEntry or tagOfFlushes. The effects must be sorted by slot.
+// A tag with fewer than two parts, such as the zero value, is not sent.
 func (r Region) entryTag(of pieces.Bond) (b pieces.Bond) {
 	if of == tagOfFlushes && !r.m.level.Has(rules.AllKeysLock) {
 		return b

@@ -41,7 +41,7 @@ const (
 	NeedsKeys
 	// NeedsAnswers means that its script has called PUBSUB or COMMAND.
 	NeedsAnswers
-	// NeedsAllShards means that its script has called FLUSHALL or FLUSHDB.
+	// NeedsAllShards means that its script has called FLUSHALL, FLUSHDB or SWAPDB.
 	NeedsAllShards
 )
 

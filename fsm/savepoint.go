@@ -58,7 +58,8 @@ func (o *Op) reaches() bool {
 }
 
 // mayRollBack reports whether the operations need a savepoint, because they may use unavailable
-// keys, query the server or exceed the allowance.
+// keys, call PUBSUB or COMMAND (script_queries.go), or exceed the allowance, which is the memory
+// budget that the primary logs with the entry.
 func (m *Machine) mayRollBack(steps []Op) bool {
 	sc := &m.Scripting
 	if !m.runs.Has(rules.ScriptKeys) || sc.m.allShardsHeld {
@@ -66,7 +67,9 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 	}
 	for i := range steps {
 		if steps[i].Cmd == everywhereCommand && m.runs.Has(rules.WholeFlushes) {
-			return false // A flush cannot be undone, so keys of other shards are refused.
+			// The script is going to flush, which cannot be rolled back. Without a savepoint, it
+			// cannot request keys of other shards, and gets an error if it uses one.
+			return false
 		}
 		if m.renamesLinked(&steps[i]) {
 			return true
@@ -96,7 +99,9 @@ func (m *Machine) runWithRollback(reply *resp.Writer, noMemory string, step func
 			m.rollBack()
 		}
 	} else if result := m.checkGrowth(step); !s.wanted.any() {
-		return result // KeyLoans.join handles this case.
+		// An earlier transaction of the batch has left the savepoint open, so this one will be
+		// rolled back too. KeyLoans.join reports that it must run again.
+		return result
 	}
 	if reply.Rewind(mark, errors); s.wanted.memory {
 		reply.Error(noMemory)

@@ -42,8 +42,9 @@ const (
 	patchBytes = 48
 )
 
-// add records a write with the given needs, and returns the bytes beyond Keyspace.Used while it runs.
-// added is the growth of the data since the savepoint.
+// add records a write that is about to run. The write allocates needed bytes, and temporarily
+// rewritten bytes for a new version of a value (Command.Rewrites). add returns the bytes beyond
+// Keyspace.Used that are in use while it runs, and the growth of the data since the savepoint.
 func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) (bytes, added int64) {
 	if op.Cmd.RunsScript() || Wraps(op.Cmd) || !op.Cmd.ArityOK(len(op.Args)) {
 		return 0, 0 // Nested commands are recorded separately.
@@ -53,7 +54,8 @@ func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) 
 	}
 	r.settle(ks.Used())
 	r.expected, r.lastMoved = ks.Used(), isRename(op.Cmd, nil) || op.Cmd.Name == "MOVE"
-	if !op.Cmd.Patches && op.Cmd.Rewrites == nil && op.Cmd.Extents == nil { // Its needs are for a new value.
+	// Unless the command edits an existing value, needed is the size of a new one.
+	if !op.Cmd.Patches && op.Cmd.Rewrites == nil && op.Cmd.Extents == nil {
 		r.expected += needed
 	}
 	before := r.total
@@ -89,6 +91,10 @@ func (r *retention) settle(used int64) {
 	}
 }
 
+// addKey charges a write that copies that many bytes of the value e. The first write to a key also
+// pays for saving it. A value is charged at most its size, except for a long string whose
+// overwritten bytes add up to almost its size: the savepoint then holds both the overwritten bytes
+// and a full copy.
 func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {
 	size := int64(e.MemUsage())
 	old, saved := r.byKey[k]
@@ -104,7 +110,7 @@ func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {
 		}
 	}
 	if size >= copiedValueBytes && e.Kind() == keyspace.KindString && !r.moved && old+copied > size*7/8 {
-		size, copied = 2*size, 2*size // So many patches end with a copy.
+		size, copied = 2*size, 2*size
 	}
 	r.byKey[k] = max(old, min(old+copied, size))
 	r.total += r.byKey[k] - old

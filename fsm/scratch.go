@@ -95,8 +95,10 @@ func (p *ScratchPool) fill(s *scratch, level rules.Level, values []HeldKey) erro
 	return nil
 }
 
-// identify finds out whether a value is the stream of a capture. It asks the key's shard only if the
-// last ID counts the entries, which is never so with the IDs that XADD generates.
+// identify finds out whether a value is the stream of a change capture (CHANGES CREATE), and if so,
+// gives the machine its definition. That takes a request to the key's shard, so it asks only if the
+// sequence part of the last ID equals the number of entries ever added, as it does in a capture's
+// stream. That is never so with the IDs that XADD generates.
 func (p *ScratchPool) identify(s *scratch, h *HeldKey, v *keyspace.Value) error {
 	if v.Kind() != keyspace.KindStream || p.opt.CaptureAt == nil || !s.level.Has(rules.Captures) {
 		return nil
@@ -259,8 +261,10 @@ func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules
 	return b, nil, nil
 }
 
-// beyond ends a script that uses a key which its cross-shard read does not watch. It then runs as a
-// transaction.
+// beyond reports whether a script in a cross-shard read must end, because its next command may use
+// a key that the read does not cover. The read covers the values in the scratch machine or, if a
+// shard answers the script itself, the declared keys. The attempt is marked as if the script had
+// written, so that it runs again as a transaction.
 func (h *scriptHost) beyond(args [][]byte) bool {
 	has, a := h.declares, h.read.attempt
 	if s := h.read.m.scratch; s != nil {

@@ -23,6 +23,8 @@ func (h *scriptHost) readsAccessTimes() bool {
 }
 
 // mayDiverge reports whether the data command that is about to run could make the replicas diverge.
+// After the script has seen access times, any write could. So could the call of OBJECT itself, if
+// ONCE stores the script's reply, or FENCE ATTACH is running it.
 func (h *scriptHost) mayDiverge() bool {
 	if h.sawAccess {
 		return h.cmd.Write != nil || h.cmd.Logged != nil

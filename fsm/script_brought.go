@@ -15,9 +15,12 @@ type BroughtScripts struct {
 	cache scriptCache
 }
 
-// evalShare and loadShare bound the cache under a memory limit, as multiples of ordinaryFootprint.
+// Under a memory limit, EVAL may fill the cache up to evalShare times ordinaryFootprint, and SCRIPT
+// LOAD up to loadShare times.
 const evalShare, loadShare = 1, 2
 
+// add caches scripts in order, and returns false at the first one that does not fit. limited means
+// that the process has a memory limit. share is evalShare or loadShare.
 func (b *BroughtScripts) add(limited bool, share int64, scripts ...*script.Script) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

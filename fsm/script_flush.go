@@ -11,11 +11,13 @@ import (
 // This file lets scripts call FLUSHALL, FLUSHDB and SWAPDB, which must affect all shards although a
 // script runs in only one.
 //
-// On a server with several shards, the first attempt of a script that changes all keys ends before anything
-// has changed, with the status NeedsAllShards. Its sender then locks all keys (lending_all_keys.go).
+// On a server with several shards, the first attempt of a script that changes all keys has no
+// effect, and ends with the status NeedsAllShards. The client's node then locks all keys of all
+// shards, and runs the script again (lending_all_keys.go).
 //
-// Below rules.AllKeysLock, the sender instead runs it after #everywhere, and repeats its flushes at the
-// other shards.
+// Below the feature level rules.AllKeysLock, that node instead pauses all shards (allShardsHeld).
+// It runs the script in one of them, in a transaction that reports the flushes (see Everywhere),
+// and repeats those in the other shards.
 
 const (
 	errScriptAllKeys = "This Redis command is not allowed from script on a server with several shards"

@@ -133,8 +133,9 @@ func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 	return nil, h.wanted() != nil
 }
 
-// listingCalls is what a command on all keys counts towards maxWantedCalls. A script that lacks keys may
-// loop until they are gone.
+// A script that lacks keys of other shards continues without them, and could loop forever if it
+// lists and deletes keys until none are left. It is stopped after maxWantedCalls commands, and each
+// command on all keys counts as listingCalls of them.
 const listingCalls = maxWantedCalls / 100
 
 // runAll runs a command on all keys, of which other shards have some; see listing.go.
@@ -188,6 +189,8 @@ func (c *frame) replyRandomKey(own, lent [][]byte, groups []Answer, total int) {
 	c.Bulk(here[c.Random.IntN(len(here))])
 }
 
+// appendQuestions appends the number of questions, and for each its database, its number of words,
+// and the length-prefixed words. All numbers are uvarints.
 func appendQuestions(dst []byte, all []Question) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(all)))
 	for i := range all {

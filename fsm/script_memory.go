@@ -19,7 +19,7 @@ import (
 const (
 	// ordinaryFootprint is enough for the scripts of an ordinary application.
 	ordinaryFootprint = 12 << 20
-	// tinyFootprint is available even after DenyGrowth, for scripts that delete data.
+	// tinyFootprint is available even when memory is exhausted, for scripts that delete data.
 	tinyFootprint = 512 << 10
 )
 
@@ -56,7 +56,8 @@ func (sc *Scripting) load(s *script.Script) bool {
 	return sc.scripts.add(s)
 }
 
-// remember is load for a script that no client has asked to keep.
+// remember is load for a script that no client has asked to keep, such as that of EVAL. It lets the
+// cache grow only to an eighth of the free memory, or to ordinaryFootprint if that is more.
 func (sc *Scripting) remember(s *script.Script) bool {
 	m := sc.m
 	share := max((m.allowance-m.ks.Used())/8, ordinaryFootprint)
@@ -81,13 +82,16 @@ func (m *Machine) compileIfAffordable(bytes int64, logged bool, compile func() e
 	return compile()
 }
 
-// admitScript waits until the scripts within a gate, including one more, can allocate at most half of the
-// free memory. It reports whether it has entered the gate, which it does only under a memory limit.
+// admitScript limits how many unlogged scripts run at once under a memory limit. gate is a
+// semaphore, sized so that scripts of smallestScript bytes each take at most half of the free
+// memory (scriptRoom is a quarter). admitScript acquires it and returns true, or returns false at
+// once if there is no limit.
 func (m *Machine) admitScript(gate *local.Gate) bool {
 	if m.scriptRoom == nil || !m.memoryIsLimited() {
 		return false
 	}
-	const fewest, most = 2, 32 // Running must be able to track those of both gates.
+	// A node has two gates, and local.Running can track 64 scripts.
+	const fewest, most = 2, 32
 	gate.Enter(int(min(max(m.scriptRoom()/(smallestScript/2), fewest), most)))
 	return true
 }

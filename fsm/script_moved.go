@@ -13,7 +13,7 @@ import (
 // that gives away its last slots may be removed, so it sends its script cache along with them. A
 // new shard gets it too, because a transaction that is rerouted there cannot fetch a script.
 
-// movedScriptKind is followed by a script's source instead of a key.
+// movedScriptKind marks a record in a migration's data that holds a script's source, not a key.
 const movedScriptKind byte = 9
 
 var cacheCommand = &Command{Write: onWrite(cacheMovedScript), Binary: true, Level: rules.ScriptsMove, Spec: command.Spec{Name: "#CACHE", Arity: 2}}

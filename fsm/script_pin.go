@@ -72,7 +72,8 @@ func Prefixed(op Op, steps []Op) Op {
 }
 
 // Unprefixed extracts the reply of op from that of Prefixed, given the number of prefixed
-// operations.
+// operations. If the whole transaction was refused or aborted, it returns that reply, without the
+// EXECABORT prefix if the client sent a single command.
 func Unprefixed(reply []byte, op *Op, steps int) []byte {
 	if steps == 0 || len(reply) == 0 || reply[0] != '*' || reply[1] == '-' {
 		if text, is := bytes.CutPrefix(reply, []byte("-"+errExecRefused)); is && op.Tx == nil {

@@ -35,7 +35,8 @@ func (q *Query) key() []byte {
 	return key
 }
 
-// queryWord begins a Question that stands for a Query. Its key follows.
+// A Query is reported in the same list as the questions about all keys (script_listing.go). Such a
+// Question has two words: queryWord and the result of Query.key.
 const queryWord = "#query"
 
 // Queries returns the calls of PUBSUB and COMMAND that an operation wants answered.

@@ -47,7 +47,8 @@ type Transfer struct {
 // message can thus restore outdated values. Chunks are numbered, so duplicates are ignored.
 //
 // Keys in slots that a shard does not serve are part of its state and snapshots, but are hidden
-// from clients and omitted from exported files.
+// from clients and omitted from exported files. The command #own (internal.go) sets the slots that
+// a shard serves, and so completes or cancels a migration.
 
 // slotImport is one attempt to migrate slots to this shard.
 type slotImport struct {
@@ -427,6 +428,9 @@ func (tr *Transfer) settleTaken() {
 	})
 }
 
+// formatTaking encodes the imports for a snapshot. Each is one word of the form
+//
+//	<ticket>=<chunks>,<first>-<last>,...
 func formatTaking(all []*slotImport) string {
 	words := make([]string, len(all))
 	for i, t := range all {
@@ -462,7 +466,7 @@ func (tr *Transfer) parseMoving(sealed, takings string) error {
 	return nil
 }
 
-// formatSealed encodes the sealed slots for a snapshot.
+// formatSealed encodes the sealed slots for a snapshot, as "<log index> <first>-<last> ...".
 func (tr *Transfer) formatSealed() string {
 	return strconv.FormatUint(tr.sealedAt, 10) + " " + formatOwned(tr.sealed)
 }

@@ -23,7 +23,8 @@ const (
 	// placeCopies bounds what a change at one place copies of a large value that is shared
 	// in parts. An item of a Bloom filter, for example, changes one page for each hash function.
 	placeCopies = 128 << 10
-	// allowanceShare divides the spare memory, because other shards use it too.
+	// A snapshot checks the spare memory again after it has taken 1/allowanceShare of it, because
+	// other shards use that memory too.
 	allowanceShare = 16
 )
 
@@ -83,7 +84,8 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	if !s.guard.isLimited() && !borrowed {
 		return true
 	}
-	// A rewrite precedes this call, so leave space for the next one and for its garbage.
+	// A command that rebuilds a value has done so before this call, so it is too late to make space
+	// for that. Leave space for the next such command, and for its garbage.
 	bytes := writeRetains + 2*int(s.guard.rewritten)
 	switch e := w.Value; {
 	case e == nil && w.Entry != nil:
@@ -101,7 +103,9 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 		s.drop()
 		s.closeViews()
 		s.guard.aborted = append(s.guard.aborted, s.remove)
-		s.guard.spare(math.MaxInt64 / 2) // A refusal collects the copies, before the write makes new ones.
+		// A request that cannot be met forces a garbage collection. That frees the snapshot's
+		// copies before the write allocates more.
+		s.guard.spare(math.MaxInt64 / 2)
 		return false
 	}
 	if borrowed {
@@ -110,13 +114,14 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	return true
 }
 
-// borrows reports whether the walk is reading the bytes of e, which may be nil.
+// borrows reports whether the snapshot is writing out the large string e from the keyspace's own
+// bytes, without a copy. e may be nil.
 func (s *Snapshot) borrows(e *keyspace.Entry) bool {
 	return s.large != nil && s.large.borrowed != nil && e != nil && e.Kind() == keyspace.KindString &&
 		e.Large() && &e.Str(nil)[0] == &s.large.borrowed.Str()[0]
 }
 
-// affordsString reports whether the walk can copy and compress a string of the given size.
+// affordsString reports whether the snapshot can copy and compress a string of the given size.
 func (s *Snapshot) affordsString(size int) bool {
 	if s.tooLarge > 0 && size >= s.tooLarge {
 		return false // Each refusal costs a garbage collection.

@@ -112,7 +112,9 @@ func applyStageMessage(c *frame) {
 	switch kind, id := r.Byte(), r.Number(); {
 	case kind == loadMessage:
 		s.load()
-	case s.Loading() || c.m.KeyLoans.all != nil: // A participant must keep what it has promised.
+	case s.Loading() || c.m.KeyLoans.all != nil:
+		// When the shard locked all keys, it told the coordinating shard which restore it has
+		// staged. That must not change before the switch, or while it is being loaded.
 		refusal = errStageLocked
 	case kind == beginMessage:
 		refusal = s.begin(id)
@@ -163,7 +165,8 @@ func (s Staging) Status(id uint64) (st staging.Status) {
 	return st
 }
 
-// Largest returns the memory of the largest staged key, and whether the policy could evict any staged key.
+// Largest returns the memory of the largest staged key, and whether the eviction policy could evict
+// any staged key.
 func (s Staging) Largest(p Policy) (memory int64, evictable bool) {
 	return s.largest, p != NoEviction && (!p.volatile() || s.volatile > 0)
 }

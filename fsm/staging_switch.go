@@ -20,15 +20,17 @@ import (
 // steps: one cross-shard transaction deletes the old data (the "switch"), and each shard then loads
 // its spool. The decision is
 //
-//	#switch <id> <shards> <trim>    trim is 1 if the streams of captures must make room
+//	#switch <id> <shards> <trim>    trim is 1 to empty the streams of change captures
 //
-// Each participant reports its staged restore with its lock, so the coordinating shard knows that all of
-// them can follow. No reader sees a shard between its switch and the end of its load. For watches,
-// tracking, captures, regions and the feed, all keys therefore change at the switch, and loading has no
-// effects.
+// Each participating shard reports its staged restore when it locks its keys, so the coordinating
+// shard knows whether all of them can switch. No reader sees a shard between its switch and the end
+// of its load. For watches, tracking, captures, regions and the feed, all keys therefore change at
+// the switch, and loading has no effects.
 
 var switchCommand = &Command{Write: onWrite(switchData), Level: rules.StagedRestore, Reach: ChangesAll, Forwardable: true,
-	Binary: true, // The write-backs include its database, which the log omits for an annotation.
+	// The write-backs include the command's database, so all replicas must see the same one. The
+	// log records it only if the command is Binary.
+	Binary: true,
 	Spec:   command.Spec{Name: "#SWITCH", Arity: 4}}
 
 // SwitchStage returns the operation that commits a restore, which the given number of shards have staged.
@@ -61,7 +63,7 @@ func switchData(c *frame) {
 	switch {
 	case id != s.id || s.phase != staging.Staged:
 		c.Error(ErrStageGone)
-	case !unanimous && !c.m.committed():
+	case !unanimous && !c.m.committed(): // A participant only follows the decision.
 		c.Error(ErrStageMoved)
 	default:
 		s.phase, s.switched, s.counts = staging.Loading, id, staging.Counts{}
@@ -89,8 +91,9 @@ func (s Staging) deleteOld(c *frame) {
 	}
 }
 
-// resetCaptures begins a new epoch. All shards derive it from the time of the commit, and the stream gets
-// one reset for it.
+// resetCaptures tells the consumers of change captures (CHANGES) that all data has been replaced,
+// by starting a new epoch of each capture. All shards derive the same epoch from the time of the
+// commit, so a capture's stream gets only one reset entry.
 func (s Staging) resetCaptures(trim bool) {
 	m, c := s.m, captureStreams{s.m.Captures()}
 	c.step.flushed, c.news = 0, true
@@ -135,7 +138,8 @@ func (s Staging) loadRecord() {
 	}
 }
 
-// define installs the libraries, and changes the catalog's master if the shard has it.
+// define installs the function libraries. If this shard has the authoritative copy of the catalog,
+// it also installs the definitions of search indexes and change captures.
 func (s Staging) define(body []byte) error {
 	m, k := s.m, catalogKeeper{s.m}
 	d, libs, err := s.definitions(body)
@@ -148,7 +152,8 @@ func (s Staging) define(body []byte) error {
 	dropped := func(def catalog.Capture) bool { return d.Drop.ByName(def.DB, def.Name) != nil }
 	k.commitAll(slices.DeleteFunc(slices.Clone(m.catalog.Captures), dropped), d.Add.Indexes)
 	for _, def := range d.Add.Captures {
-		k.add(def) // The tool counts those that exist afterwards.
+		// A refusal is not an error here: the restore tool checks afterwards which captures exist.
+		k.add(def)
 	}
 	return nil
 }

@@ -27,8 +27,8 @@ type wantedKeys struct {
 	neededKeys
 	calls     int        // The number of commands called since the first unavailable key.
 	questions []Question // Queries about all keys; see script_listing.go.
-	flushes   bool       // The script calls FLUSHALL or FLUSHDB, which must pause all shards.
-	memory    bool       // A write has exceeded the allowance of its entry.
+	flushes   bool       // The script calls FLUSHALL, FLUSHDB or SWAPDB; see script_flush.go.
+	memory    bool       // A write has exceeded the memory budget of its entry.
 
 	// queriesOnly is set if all keys are available. Only calls of PUBSUB and COMMAND are collected
 	// then; see script_queries.go.
@@ -112,8 +112,8 @@ func (h *scriptHost) wanted() *wantedKeys {
 	return lacking(h.read, h.write != nil)
 }
 
-// result returns that of the frame's command. If it lacks something, a request replaces the reply that
-// starts at mark.
+// result returns the Result of the frame's command. If the command lacks keys or answers, a request
+// for them replaces its reply, which starts at mark.
 func (f *frame) result(mark, errors int) Result {
 	if !f.wanted.any() {
 		return Result{Status: f.status}
@@ -131,7 +131,7 @@ func (l *KeyLoans) here(db int, key []byte, writes bool) bool {
 	case l.step.has(db, key):
 		return !l.step.forbids(db, key, writes)
 	case !writes && l.step.origin(db) == flushed:
-		return true // It exists nowhere else.
+		return true // The transaction has flushed the database, so no other shard has the key.
 	case m.committed() && l.writesBack(db, key, writes):
 		return true
 	}

@@ -52,7 +52,8 @@ func (u *Unit) Attempted() []Op {
 	return u.Ops
 }
 
-// Fail answers ops, which belong to the batch, with a final error. Known replies are kept.
+// Fail answers ops, which belong to the batch, with a final error. An operation whose reply was
+// fixed in advance (Op.Raw) gets that reply instead.
 func (u *Unit) Fail(ops []Op, text string) {
 	for i := range ops {
 		if ops[i].Result = (Result{}); ops[i].Raw != nil {
@@ -88,7 +89,8 @@ func (u *Unit) Rewind(mark ReplyMark) {
 // events. If their replies are dropped and they run again, they do neither. Scripts are exempt, because
 // another run may publish other messages.
 func (u *Unit) MarkReported() {
-	if u.Missing == 0 { // A measured run reports nothing.
+	// A run that has omitted values (see Unit.Measure) has not reported anything.
+	if u.Missing == 0 {
 		markReported(u.Attempted())
 	}
 }

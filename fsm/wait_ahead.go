@@ -66,8 +66,9 @@ func (wt *WaitingClients) ClaimAhead(op *Op, now int64, limit int) (units []*Uni
 	return units, true
 }
 
-// claimSuccessor is ClaimAhead for the release of a lease. If the release fails, the waiter finds the
-// key, and keeps its place.
+// claimSuccessor is ClaimAhead for the release of a lease (a lock with a TTL), whose waiters wait
+// for its key to be deleted. It claims the first of them. A wrong prediction is harmless: if the
+// release fails, that waiter finds the key still there, and keeps its place in the queue.
 func (s *Waiters) claimSuccessor(k watchedKey) (units []*Unit, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

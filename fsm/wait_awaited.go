@@ -95,8 +95,9 @@ func (wt *WaitingClients) touchDB(n int, db *keyspace.DB) {
 	wt.m.awaited.changed = wt.m.awaited.hashes != nil
 }
 
-// interrupted reports whether the entry's remaining operations must not run. A batch whose script
-// must run again first gets the replies for its skipped operations.
+// interrupted reports whether the entry's remaining operations must not run. It is false while a
+// batch is being skipped because one of its scripts must be retried, so that the skipped operations
+// still get their replies.
 func (e *entryState) interrupted() bool { return e.awaited.changed && !e.ordering.stopped }
 
 // AppendKeyHashes appends the hashes of the keys that the operation names.

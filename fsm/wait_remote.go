@@ -8,9 +8,10 @@ import (
 
 // This file handles blocked commands that run somewhere else.
 //
-// A command that blocks on keys of several shards runs in node/lending, but has a Place in this
-// shard's queues. Clients are thus served in order of arrival, whichever node they use. The command
-// is notified when its turn comes. Later waiters then wait until its watch is removed, which means
+// A command that blocks on keys of several shards runs on the client's node (node/lending). That
+// node sets a Watch on the keys in each shard, which holds a Place in the shard's queues of blocked
+// clients. Clients are thus served in order of arrival, whichever node they use. The command is
+// notified when its turn comes. Later waiters then wait until its watch is removed, which means
 // that it was served or found nothing.
 //
 // A command can also wait entirely on another node; see Waiter.Elsewhere.

@@ -69,7 +69,9 @@ func appendWrappedKeys(keys []int, args [][]byte, at int, allowed func(*Command)
 		} else {
 			found, valid := cmd.AppendKeys(nil, words)
 			if !valid && cmd.Extract == nil && !call.IsWord(args[0], "ONCE") {
-				found = nil // As in Op.Uses. For ONCE, earlier feature levels fix the keys.
+				// A malformed command has no keys, as in Op.Uses. ONCE is exempt, because its log
+				// entries must keep the effect that they had at earlier feature levels.
+				found = nil
 			}
 			for _, k := range found {
 				keys = append(keys, at+k)
@@ -141,7 +143,9 @@ func (m *Machine) hasDeclared(ops []Op) bool {
 	all := true
 	for i := range ops {
 		ops[i].commandUses(seesValue, func(db int, key []byte, _ Use) {
-			if db < m.Databases.number() { // Otherwise it is a mark, or the command will fail.
+			// Any other database is the hidden one for metadata, or one that makes the command
+			// fail.
+			if db < m.Databases.number() {
 				all = all && (m.serves(int(hashslot.Of(key))) || m.KeyLoans.step.has(db, key))
 			}
 		})
@@ -168,7 +172,9 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) Status {
 	if cmd.Logged != nil {
 		cmd = cmd.Logged
 		if cmd.ByPattern != nil && !c.m.inTx && c.Rules().Has(rules.WrappedSorts) {
-			c.m.inTx = true // Like the reads below, it cannot request keys.
+			// As for the reads below, inTx makes an undeclared key of another shard an error.
+			// Otherwise, that key would appear to be missing.
+			c.m.inTx = true
 			defer func() { c.m.inTx = false }()
 		}
 	}
@@ -176,7 +182,9 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) Status {
 	inner.bindWithin(c, c.DB, args, reply)
 	inner.nested, inner.recorded = c.nested, c.recorded || call.IsWord(c.Args[0], "ONCE")
 	if cmd.Name == "FENCE" || call.IsWord(c.Args[0], "FENCE") {
-		inner.across = c.across // The effect of ONCE alone is fixed by earlier feature levels.
+		// ONCE without FENCE is exempt, because its log entries must keep the effect that they had
+		// at earlier feature levels.
+		inner.across = c.across
 	}
 	if c.m.disallowsRead(&Op{Cmd: cmd, Args: args, DB: c.DB}) {
 		inner.Error(errNoMemory)
