@@ -18,7 +18,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// This file implements the administrative subcommands of REGIONS, which change the membership.
+// This file implements the administrative subcommands of REGIONS. They change the membership, which
+// records the regions that replicate a database and which of them may write. The primary region
+// ("home") executes the writes, unless a key pattern is assigned to another region or to all of
+// them.
 
 const (
 	// activationTimeout is how long a command waits for a new primary region to accept writes.
@@ -219,7 +222,9 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 	if pattern != "*" {
 		return r.assignPrimary(ctx, func(region *roster.Region) error { return region.SetHome(pattern, to) }, func(s *state) (stamp.Life, bool) {
 			i := slices.IndexFunc(s.Homes, func(h roster.KeyHome) bool { return h.Pattern == pattern })
-			if i < 0 { // it was removed meanwhile
+			if i < 0 {
+				// The pattern was removed meanwhile. An ID other than to ends the wait with an
+				// error.
 				return ^to, false
 			}
 			return s.Homes[i].Region, s.Merges && (s.Homes[i].Ready || to == 0)
@@ -287,7 +292,9 @@ func (r *Regions) promote(ctx context.Context) (report string, err error) {
 	return report, err
 }
 
-// describeLoss describes the writes that may be lost by removing region m.
+// describeLoss describes the writes that may be lost by removing region m. With a single writing
+// region, it reports a loss only if m is or was the primary region, or if this region has lost
+// writes itself. It reports none if this is already the active primary region.
 func (r *Regions) describeLoss(s *state, m *roster.Member, own metrics) string {
 	if !s.Merges && (m.ID != s.Home && m.ID != s.Former && !s.Restored || s.Writes()) {
 		return m.Name + " was removed."

@@ -25,7 +25,9 @@ func (ss *sessions) opensPrimary(s *state, u *fsm.Unit) bool {
 	}
 	primary := ss.forwarder.heartbeats.of(s.Home)
 	if primary.heard.IsZero() && !s.All && !primary.unreachable() && ss.opt.Clients.Anonymous(u.Client) {
-		// This node has just started. If the heartbeat fails, the write fails too.
+		// This node has just started, and must first learn whether the primary region requires
+		// authentication. If the heartbeat fails, so does forwarding the write. An active-active
+		// database (All) accepts writes without waiting for that heartbeat.
 		_ = ss.forwarder.heartbeats.send(ss.forwarder.ctx, s.Member(s.Home), &heartbeat{})
 		primary = ss.forwarder.heartbeats.of(s.Home)
 	}

@@ -35,9 +35,10 @@ func (f *fetcher) settleExpired(ctx context.Context) {
 	}
 }
 
-// horizons returns the regions to wait for. If nothing has arrived from one since began, its last
-// contact was at that time or earlier. Hidden keys cannot be evicted, so a shard that is close to
-// maxmemory does not wait for silent regions.
+// horizons returns, for each region to wait for, the time up to which its writes have arrived, and
+// that of the last contact. If nothing has arrived from a region since began, began counts as its
+// last contact. Hidden keys cannot be evicted, so a shard that is close to maxmemory does not wait
+// for silent regions.
 func (f *fetcher) horizons(began time.Time, received map[stamp.Life]time.Time) (all []fsm.Horizon) {
 	short := false
 	f.g.View(func(m *fsm.Machine) {

@@ -31,6 +31,9 @@ import (
 
 // fetchTasks adds a task for each shard of which this node is the primary. The task commits the
 // current membership to the shard if the shard is behind, and otherwise runs a fetcher if needed.
+// The only writing region needs no fetchers, and neither does a removed one. If several regions
+// write (Merges), a shard does not fetch until the startup check has finished, or while this region
+// is known to have lost writes and has no new incarnation yet (Restored).
 func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 	if s == nil {
 		return
@@ -432,7 +435,8 @@ func (s *stream) copySlots(ctx context.Context) error {
 }
 
 // syncFunctions copies the function libraries from the primary region or, in a new primary region,
-// from the former one. Libraries belong to no slot, and every shard stores all of them.
+// from the former one. Libraries belong to no slot, and every shard stores all of them. Only the
+// first stream from a region copies them.
 func (s *stream) syncFunctions(ctx context.Context, theirs *pieces.Answer) error {
 	own := uint64(0)
 	s.g.View(func(m *fsm.Machine) { own = fsm.RegionOf(m).Functions() })

@@ -20,6 +20,10 @@ import (
 //
 // This file handles the deltas that a stream receives. Each is applied immediately if possible.
 // Otherwise it waits in the reorder buffer, or its slot is copied in full.
+//
+// Fetching is counted in rounds. A round ends when all streams from a region have fetched every
+// write that it had begun before the round. That tells the shard when to stop waiting for the rest
+// of a transaction (release.go).
 
 // vectors maps slots to their version vectors.
 type vectors map[uint16]stamp.Vector
@@ -122,10 +126,12 @@ func (s *stream) inSequence(ctx context.Context, all []*pieces.Piece, has vector
 		switch before = max(before, last[p.Slot]); {
 		case s.needsCopy.Has(p.Slot), v.Has(p.Stamp), p.Stamp <= last[p.Slot]:
 		case before > p.Before && s.state.Merges:
+			// The source has continued from an older state than the one that it had sent before.
 			return nil, errForked
 		case len(p.Body) == 0, before != p.Before, len(v) == 0:
 			s.miss(p.Slot)
 		case !v.Has(p.Seen.Of(s.state.Life).Stamp):
+			// The writer had seen writes of this region that this region no longer has.
 			return nil, errors.Join(errBehind, s.heartbeats.checkLostWrites(ctx, s.state.standing.View, &pieces.Copy{Slot: p.Slot, Vector: p.Seen}))
 		case slices.ContainsFunc(p.Seen, lost):
 			s.miss(p.Slot)
@@ -139,9 +145,9 @@ func (s *stream) inSequence(ctx context.Context, all []*pieces.Piece, has vector
 // maxBufferedBytes is the size of a stream's buffered deltas above which it stops fetching.
 const maxBufferedBytes = 1 << 20
 
-// awaitBufferSpace waits until the stream may fetch again, and returns the current round (see
-// source). A blocked stream cannot deliver missing transaction parts, so it finishes a round every
-// second, which lets the releaser stop waiting for them.
+// awaitBufferSpace waits until the stream may fetch again, and returns the current round. A blocked
+// stream cannot deliver missing transaction parts, so it finishes a round every second, which lets
+// the shard stop waiting for them.
 func (s *stream) awaitBufferSpace(ctx context.Context) (round uint64, err error) {
 	for b, since := backoff(time.Millisecond, pollFast), time.Now(); ; {
 		bytes, round := s.buffer.load(s.queue)

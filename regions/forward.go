@@ -179,6 +179,8 @@ func (t *forwarder) do(s *state, home stamp.Life, u *fsm.Unit) error {
 	var err error
 	switch {
 	case u.Ops[0].Watch != nil && (!elsewhere || l == nil || l.broken || l.abandoned.Load() || l.id != home):
+		// The keys are not watched in that region, or no longer. They may have changed, so the
+		// transaction is aborted.
 		u.Reply.NullArray()
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
@@ -200,7 +202,8 @@ func (t *forwarder) primaryUnreachable(s *state) bool {
 func (t *forwarder) send(s *state, l *link, u *fsm.Unit) error {
 	sent := u.Part(withoutHooks(u.Ops)...)
 	sent.Waiter = u.Waiter
-	// The scripts were loaded in this region, so send their source too.
+	// If several regions write, a script may be cached only in this one, so send its source in
+	// place of its SHA1.
 	if first := t.membership.server.First(); s.Merges && first != nil && u.Scripts() {
 		first.View(func(m *fsm.Machine) { fsm.RegionOf(m).WithScripts(sent.Ops) })
 	}
@@ -235,10 +238,14 @@ func (t *forwarder) send(s *state, l *link, u *fsm.Unit) error {
 }
 
 // awaitOrDefer returns when this region has the writes of a batch, or has recorded them as pending.
-// For a FLUSHALL in a region of release 0.6.0, it also returns after a timeout.
+// m has their marks: the version vectors that the local slots must reach. For a FLUSHALL in a
+// region of release 0.6.0, it also returns after a timeout.
 func (t *forwarder) awaitOrDefer(m marks, u *fsm.Unit) {
 	if !slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return op.Stewarded() }) && len(m.writes) > 0 {
-		t.await(m) // release 0.6.0 reports only totals for FLUSHALL, which cannot become pending
+		// The sum of all vectors (m.writes) normally comes only with a change to the function
+		// libraries (Stewarded). Release 0.6.0 also sends it for FLUSHALL, in place of the slots'
+		// vectors. Without those, the write cannot become pending.
+		t.await(m)
 		m.writes, m.functions = nil, 0
 	}
 	if m.empty() {

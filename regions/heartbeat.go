@@ -19,6 +19,10 @@ import (
 // Each node sends a heartbeat to each other region once a second, and immediately when its
 // membership changes. Any node can therefore report the last known status of all regions. Both the
 // request and the reply carry a membership, so only one side needs to know the other's address.
+//
+// The membership (package roster) lists the regions that replicate the database, and which of them
+// may write. Each region keeps its own copy, and merges those that it receives. A region writes
+// under an incarnation (Life), which it replaces when it has lost writes.
 
 const (
 	heartbeatInterval = time.Second
@@ -295,12 +299,14 @@ func (g *heartbeater) mergeMembership(theirs *heartbeat) error {
 		if theirs.Out {
 			return r.HearOut(&theirs.Roster, theirs.ID, theirs.Life)
 		}
+		// A region that has not written since it started, or accepts no writes, may adopt a later
+		// incarnation of itself. In any other case, Hear removes it if theirs lists one.
 		if !g.startup.done() || !r.Takes() {
 			r.Recall(&theirs.Roster)
 		}
 		return r.Hear(&theirs.Roster, theirs.ID, theirs.Life)
 	}
-	// Usually nothing changes, and no request to the first shard is needed.
+	// Usually nothing changes, and no request to the shard that stores the membership is needed.
 	if s := g.membership.now(); s.hasRegions() {
 		next := s.Region.Clone()
 		if err := edit(&next); err != nil || reflect.DeepEqual(next, s.Region) {

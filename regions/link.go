@@ -237,7 +237,9 @@ func (l *link) prove(ctx context.Context, secret string) (err error) {
 	if c.listenerNonce, err = l.ask(ctx, maxHandshakeReply, []byte("LINK"), []byte(linkVersion), c.dialerNonce); err != nil {
 		return err
 	}
-	if len(c.listenerNonce) != nonceBytes { // a longer one could stand in for the binding
+	// A proof covers the nonces and the TLS channel binding without their lengths. A relay could
+	// otherwise pass its own binding off as the end of a longer nonce.
+	if len(c.listenerNonce) != nonceBytes {
 		return errors.New("it is not a region: its reply is invalid")
 	}
 	if secure, is := l.conn.(*tls.Conn); is {

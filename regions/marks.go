@@ -79,6 +79,9 @@ func vectorsOf(server Server, keys []namedKey) (map[uint16]stamp.Vector, error) 
 	return newest, nil
 }
 
+// append encodes the marks for another region or node:
+//
+//	vector writes, uvarint functions, uvarint slot count; for each slot: uvarint slot, vector
 func (m *marks) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(pieces.AppendVector(dst, m.writes), m.functions), uint64(len(m.slots)))
 	for slot, v := range m.slots {

@@ -16,8 +16,9 @@ import (
 )
 
 // The region membership says which regions replicate a database, and which of them may write. It is
-// stored in the state machine of the first shard. The slot map is not suitable: a single-node
-// server has none, and the membership must be recovered together with the data.
+// stored in the state machine of the first shard, the one with which a server starts. The slot map
+// is not suitable: a single-node server has none, and the membership must be recovered together
+// with the data.
 
 // state is an immutable snapshot of this region's membership. Each change increments the epoch.
 type state struct {
@@ -160,7 +161,7 @@ func (l *membershipStore) replace(edit func(*roster.Region) error) (*state, erro
 }
 
 // standingOf returns the part of membership r that every shard stores. before is the state that r
-// replaces.
+// replaces. fsm.Standing documents the fields.
 func standingOf(r *roster.Region, before *state) fsm.Standing {
 	s := fsm.Standing{Epoch: before.epoch() + 1}
 	if r.ID == 0 {

@@ -30,7 +30,8 @@ const (
 	defaultNodeTimeout = 15_000
 )
 
-// checkPadding makes a check and its answer larger than one packet.
+// checkPadding makes a check and its answer larger than one packet, so that a path which loses only
+// large packets fails the check too.
 var checkPadding = make([]byte, 1500)
 
 // errAbandoned ends the calls to an abandoned node. Another node of its region is available.
@@ -115,7 +116,9 @@ func (c *nodeChecks) run(ctx context.Context, addr string) {
 			continue
 		}
 		c.note(addr)
-		// All nodes fail during an election or a pause of this process. The others get time to recover too.
+		// All nodes fail their checks during an election in their region, or a pause of this
+		// process. This one must therefore pass two in a row, without delay, before the others are
+		// abandoned. That gives them time to recover too.
 		if streak++; !suspicion || time.Since(began) > suspectAfter {
 			streak = 0
 		} else if streak > 1 {

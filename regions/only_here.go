@@ -36,8 +36,12 @@ func (p *startingPoint) onlyHere(slot int, mine, theirs stamp.Vector) (n uint64)
 	for _, own := range mine {
 		other := theirs.Of(own.Stamp.Life())
 		count := own.Writes - min(own.Writes, other.Writes)
+		// If this region has a newer write, the others lack at least one, whatever the counters
+		// say.
 		if own.Stamp > other.Stamp && own.Writes > 0 {
 			count = max(count, 1)
+			// If their newest write predates this node's start, but was not in its files, the
+			// histories have diverged. They then lack all writes since the start.
 			if p != nil && other.Stamp.Time() < p.at.UnixMilli() {
 				if start := p.vectors[slot].Of(own.Stamp.Life()); start.Stamp < other.Stamp {
 					count = max(count, own.Writes-min(own.Writes, start.Writes))

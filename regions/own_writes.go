@@ -15,8 +15,9 @@ import (
 // is pending if it was acknowledged before it was replicated back (pending.go). Its marks are the
 // version vectors that the local slots must reach to include it.
 //
-// A read that depends on a pending write is sent to the primary region if possible. Otherwise it
-// waits briefly for the write, and then fails. All other reads run here as usual.
+// A read that depends on a pending write is sent to the primary region if possible, unless several
+// regions write. Otherwise it waits briefly for the write, and then fails. All other reads run here
+// as usual.
 
 const errWritePending = "TRYAGAIN This region has not yet received an acknowledged write that the command may read, " +
 	"nothing was executed: retry, or check REGIONS"

@@ -143,6 +143,7 @@ func usesFunctions(c *fsm.Command) bool {
 }
 
 // sharePending sends marks to the other nodes of this region, and adds the marks in their answers.
+// The request is a byte that is 1 if it asks for their marks, followed by the encoded marks.
 func (t *forwarder) sharePending(m marks, wantsTheirs bool) {
 	request := []byte{0}
 	if wantsTheirs {

@@ -28,7 +28,7 @@ type Server interface {
 	// Groups returns the interface through which sessions use all shards. It returns nil while they
 	// are unavailable, and in cluster mode.
 	Groups() transport.Group
-	// First returns this node's replica of the first shard, or nil.
+	// First returns this node's replica of the first shard, which stores the membership, or nil.
 	First() *store.Group
 	// Replicas returns all of this node's shard replicas.
 	Replicas() map[uint32]*store.Group

@@ -29,8 +29,9 @@ import (
 // unreadable while the link is down.
 //
 // A part never arrives if a copy of its slot has replaced it. That is certain once every shard has
-// completed a fetch round (see source) since the other parts arrived. Those parts then lose their
-// tag and are applied alone.
+// completed a fetch round since the other parts arrived. Those parts then lose their tag and are
+// applied alone. A round ends when a shard has fetched all writes that the source region had begun
+// before the round started.
 
 const (
 	// dependencyTimeout is how long a delta waits for a third region's writes that its writer had
@@ -273,8 +274,10 @@ func (r releaser) fetchedUpTo(life stamp.Life, g *gathered, asked time.Time) tim
 
 func (f *fetcher) bundlesFlushes() bool { return f.opt.Server.Level().Has(rules.AllKeysLock) }
 
-// bundleOf is like fsm.Bundle. A delta with a flush does not name its keys, so if it is part of a
-// transaction, the bundle locks all keys.
+// bundleOf returns the operation that applies deltas as one transaction, and the deltas that it
+// cannot include (unfit). A delta with a flush does not name its keys, so it is normally unfit. If
+// it is part of a transaction, and the feature level allows it, the operation locks all keys
+// instead.
 func (r releaser) bundleOf(deltas []*pieces.Piece) (op fsm.Op, unfit []*pieces.Piece) {
 	op, unfit = fsm.Bundle(r.state.epoch(), deltas)
 	tagged := func(p *pieces.Piece) bool { return len(p.Bonds) > 0 }

@@ -31,7 +31,8 @@ type reorderBuffer struct {
 
 // A source holds the queues of the streams from one incarnation of a region, and counts their
 // rounds. A round ends when every stream has fetched all writes that the source had begun before
-// the round started.
+// the round started. There is one stream for each source shard. A region starts a new incarnation
+// (stamp.Life) when it has lost writes.
 type source struct {
 	queues     []*queue
 	round      uint64 // The current round, starting at 1.

@@ -14,11 +14,18 @@ import (
 )
 
 // This file drives a region's role changes: joining, becoming the primary region, and recovering
-// from lost writes. The primary of the first shard runs them step by step. Each step ends with a
-// membership change that applies only if the membership is still the one with which the step began,
-// so concurrent attempts by other nodes are harmless.
+// from lost writes. The primary of the first shard, which stores the region membership, runs them
+// step by step. Each step ends with a membership change that applies only if the membership is
+// still the one with which the step began, so concurrent attempts by other nodes are harmless.
+//
+// A region writes under an incarnation (stamp.Life), and starts a new one when it has lost writes.
+// Each slot has a version vector, which tells which writes of each incarnation it contains. The
+// steps compare these vectors between regions. roster.Region documents the flags that select a
+// step.
 
-// roleTasks adds the task that calls step, if this node is the primary of the first shard.
+// roleTasks adds the task that calls step, if this node is the primary of the first shard. A
+// database that has never had regions (s is nil) gets the task only if its configuration names a
+// region, and it does not replicate another server.
 func (r *Regions) roleTasks(s *state, wanted map[any]func(context.Context)) {
 	first, cfg := r.opt.Server.First(), r.opt.Config.Current()
 	if first == nil || first.Serving() == 0 || !s.hasRegions() && (s != nil || cfg.Region.Name == "" || cfg.ReplicaOf != "" || first.Startup.Following() != nil) {
@@ -253,7 +260,9 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 	if err != nil {
 		return err
 	}
-	if len(s.Others()) == 0 { // A bundle from a removed region may still have write-backs.
+	if len(s.Others()) == 0 {
+		// A cross-shard transaction that was replicated from a region before its removal may still
+		// have write-backs in progress.
 		_, err := own.afterWriteBacks().vectors(ctx, view)
 		return err
 	}
@@ -272,6 +281,7 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 			if err != nil {
 				return err
 			}
+			// A new primary region also needs the function libraries of the former one.
 			if slices.EqualFunc(mine, theirs, fits) && (s.Ready || m.ID != s.Former || sum.hasLibrariesOf(&their)) {
 				break
 			}

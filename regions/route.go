@@ -9,11 +9,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// When several regions write, each operation runs in the primary region of its keys, or locally if
-// they have none. Shards refuse a write whose route is outdated. A read of keys that a pattern
-// assigns to a region must be linearizable, so it is valid only if the membership is unchanged
-// afterwards. That check suffices because a new primary region waits for all shards, including the
-// one that stores the membership.
+// When several regions write, each operation runs in the primary region ("home") of its keys, or
+// locally if they have none. The region membership assigns primary regions by key pattern. Shards
+// refuse a write whose route is outdated. A read of keys that a pattern assigns to a region must be
+// linearizable, so it is valid only if the membership is unchanged afterwards. That check suffices
+// because a new primary region waits for all shards, including the one that stores the membership.
 
 const (
 	errTwoPrimaries = "ERR The keys have different primary regions"
@@ -86,6 +86,7 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 			}
 		})
 	})
+	// Only the primary region of the database changes function libraries.
 	if op.Stewarded() {
 		r.bind(s.Home, s.Ready)
 	}

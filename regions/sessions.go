@@ -21,8 +21,8 @@ const (
 	errSwap               = "ERR SWAPDB is not allowed in a database with regions"
 )
 
-// clientWaitTimeout limits a command's wait for the startup check, for the marks of its writes, and
-// for CHANGES HEAD.
+// clientWaitTimeout limits a command's wait for the startup check (startup.go), for the replication
+// positions of its writes (written.go), and for CHANGES HEAD.
 const clientWaitTimeout = 5 * time.Second
 
 // sessions is the transport.Group through which clients use a database with regions. It runs each
@@ -50,8 +50,9 @@ func (r *Regions) SharesWrites() bool {
 	return s.hasRegions() && (!s.IsHome() || s.All || slices.ContainsFunc(s.Homes, func(h roster.KeyHome) bool { return h.Region != s.ID }))
 }
 
-// writesHere reports whether this region executes writes. It also returns false after a recovery
-// from a minority, which may have lost writes, until the membership reflects that recovery.
+// writesHere reports whether this region executes writes. It also returns false after the server
+// was recovered from a minority of its nodes, which may have lost writes, until the membership
+// reflects that recovery.
 func (ss *sessions) writesHere(s *state) bool {
 	if !s.hasRegions() {
 		return true
@@ -125,6 +126,9 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 	case !s.hasRegions():
 		return local.Do(u)
 	case u.Ops[0].Cmd == swapdb, s.Merges && slices.ContainsFunc(u.Ops, hasSwap):
+		// With a single writing region, SWAPDB is refused only at the start of a batch. Releases
+		// have run it correctly later in a pipeline or in a transaction, and programs may rely on
+		// that. If several regions write (Merges), it can never succeed.
 		if n := slices.IndexFunc(u.Ops, hasSwap); n > 0 {
 			return u.RunFirst(n, ss.Do)
 		}

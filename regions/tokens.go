@@ -54,6 +54,8 @@ func (t token) parts() (parts []token) {
 
 func databaseNumber(s *state) uint64 { return xxhash.Sum64String(s.Database) >> 36 }
 
+// text encodes a token for clients and other regions, in URL-safe base64: a uvarint hash of the
+// database's ID, followed by the positions (pieces.AppendProgress).
 func (t token) text(s *state) string {
 	return base64.RawURLEncoding.EncodeToString(pieces.AppendProgress(binary.AppendUvarint(nil, databaseNumber(s)), t))
 }

@@ -218,10 +218,15 @@ func (r *Region) HearOut(theirs *Roster, from, life stamp.Life) error {
 	switch sender, self := r.Member(from), theirs.Member(r.ID); {
 	case r.Out:
 	case sender == nil || sender.Life != life:
+		// This region does not count that incarnation as a member. The sender knows of its removal,
+		// and needs no more heartbeats.
 		r.forget(func(m Member) bool { return m.ID == from })
 	case self != nil && self.Name == r.Name && self.Life <= r.Life && !r.isRemoved(theirs.Home):
+		// This region is still a member of theirs, whose primary region it has not removed.
 		r.learn(theirs)
 	case from == r.Home:
+		// Two regions have taken over, and the one that this region follows has yielded. Its
+		// secondary regions are removed with it.
 		r.markRemoved(theirs)
 	default:
 		r.GiveUp(from)
