@@ -34,7 +34,9 @@ func (m *Map) address(n *Node) (*Map, error) {
 	}
 	moved := *n
 	moved.Keep(old)
-	if old.Serves || moved.Serves { // The node may report an outdated witness role.
+	// Serves marks a data node that was turned into a witness. That role is set by a Witnessing
+	// change, not by the node's own report, which may be outdated.
+	if old.Serves || moved.Serves {
 		moved.Witness, moved.Serves = old.Witness, old.Serves
 	}
 	if moved == *old {

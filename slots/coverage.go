@@ -5,7 +5,7 @@ import "slices"
 // Covered reports whether every slot belongs to a shard with a majority of its members up. A shard
 // that is electing a leader counts as available.
 func (m *Map) Covered() bool {
-	lost := map[uint32]bool{0: true}
+	lost := map[uint32]bool{0: true} // Unassigned slots have the shard ID 0.
 	for id, g := range m.Groups {
 		down := 0
 		for _, node := range g.Members {

@@ -79,8 +79,8 @@ func GroupAndLife(number uint32) (group uint32, life int) {
 	return number & (1<<groupBits - 1), int(number>>groupBits) + 1
 }
 
-// forgetRemoved deletes the incarnation records of a node that is dropped from Map.Gone. m must be
-// unpublished.
+// forgetRemoved deletes the incarnation records of a node that is dropped from Map.Gone. It
+// modifies m, which must be a copy that no reader has seen yet (unpublished).
 func (m *Map) forgetRemoved(node string) {
 	for _, g := range m.Groups {
 		g.Removed = slices.DeleteFunc(g.Removed, func(id string) bool { return id == node })

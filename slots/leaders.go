@@ -10,10 +10,11 @@ import (
 // the other nodes are standbys. An operator can change the policy at any time. Leadership then
 // moves as it does when a preferred node returns.
 //
-// In cluster mode, each master node needs a shard even if it has no slots. It uses the shard to run
-// scripts without keys, to store functions, and to answer clients with an outdated slot map. A node
-// therefore gets an empty shard before it hands over its last one, and empty shards that are no
-// longer needed are deleted.
+// A shard's preferred primary is the node that should lead it. A master is a node that Redis
+// clients do not see as the replica of another. In cluster mode, each master needs a shard even if
+// it has no slots. It uses the shard to run scripts without keys, to store functions, and to answer
+// clients with an outdated slot map. A node therefore gets an empty shard before it hands over its
+// last one, and empty shards that are no longer needed are deleted.
 
 // Placement is the policy that distributes the primaries of shards with slots among the nodes.
 type Placement string
@@ -79,8 +80,8 @@ func busyGroups(m *Map) map[uint32]bool {
 }
 
 // denseLeader returns the node that should lead all shards under Dense, or "" if none can. In plain
-// mode, that is the first shard's preferred primary. In cluster mode, it is the preferred primary
-// of the most shards, and current leadership breaks ties.
+// (non-cluster) mode, that is the preferred primary of the server's initial shard, FirstGroup. In
+// cluster mode, it is the preferred primary of the most shards, and current leadership breaks ties.
 func (m *Map) denseLeader(plain bool, lost map[string]bool) string {
 	if first := m.Groups[FirstGroup]; plain && first != nil {
 		if n := m.Nodes[first.Preferred]; n == nil || !n.mayLead() || lost[n.ID] {
@@ -167,7 +168,8 @@ func (m *Map) Spare(group uint32) bool {
 		return false
 	}
 	node, busy := m.Groups[group].Preferred, busyGroups(m)
-	// The node keeps its shards with slots.
+	// A shard with slots counts only if the node will remain its primary. Under Dense, that is true
+	// only of denseLeader. Among empty shards, the node keeps the one with the lowest ID.
 	stays := m.Placement == Sparse || m.denseLeader(false, nil) == node
 	for id, g := range m.Groups {
 		if id != group && g.Preferred == node && (busy[id] && stays || !busy[id] && id < group) {

@@ -85,8 +85,8 @@ func (m *Map) promote(n *Node) (*Map, error) {
 	return next, nil
 }
 
-// drop deletes a shard and fails the migrations to it. Its ID is never reused. m must be
-// unpublished.
+// drop deletes a shard and fails the migrations to it. Its ID is never reused. It modifies m, which
+// must be a copy that no reader has seen yet (unpublished).
 func (m *Map) drop(group uint32) {
 	for id := range m.Groups {
 		m.Last = max(m.Last, id)
@@ -105,8 +105,8 @@ type Leave struct {
 	Stay bool   `json:"stay,omitempty"` // cancels the drain
 	Keep bool   `json:"keep,omitempty"` // keeps the drained node in the cluster
 	By   string `json:"by,omitempty"`   // the node that takes over, or "" for any
-	// OneServer is set in plain mode, where an odd number of nodes vote, and the control group's
-	// voters also hold the data.
+	// OneServer is set in plain (non-cluster) mode. There, the initial shard (FirstGroup) is never
+	// deleted, and some of its members may have no vote.
 	OneServer bool `json:"oneServer,omitempty"`
 }
 
@@ -201,6 +201,8 @@ func (m *Map) mayLeave(n *Node, l *Leave) error {
 		}
 		need := len(g.Members)/2 + 1
 		if l.OneServer {
+			// This is a majority of the voters, not of the members. FirstGroup is on every node,
+			// but has only 1, 3 or 5 voters: the most that the number of nodes allows.
 			need = min((len(g.Members)+1)/2, 3)
 		}
 		if up < need {

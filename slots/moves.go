@@ -125,8 +125,8 @@ func (m *Map) endMove(e *EndMove) (*Map, error) {
 	return next, nil
 }
 
-// end marks a migration as finished, and deletes the oldest finished ones beyond endedMoves. m must
-// be unpublished.
+// end marks a migration as finished, and deletes the oldest finished ones beyond endedMoves. It
+// modifies m, which must be a copy that no reader has seen yet (unpublished).
 func (m *Map) end(mv *Move, state, why string) {
 	mv.Ended, mv.State, mv.Error = int64(m.Version), state, why
 	ended := 0

@@ -92,7 +92,8 @@ func (m *Map) regroup(r *Regroup, level rules.Level) (*Map, error) {
 var ErrChanged = errors.New("TRYAGAIN the cluster has changed meanwhile")
 
 // replacePreferred gives a shard a new preferred primary, which becomes a master node. If it was a
-// replica of the old one, they swap roles. m must be unpublished.
+// replica of the old one, they swap roles. It modifies m, which must be a copy that no reader has
+// seen yet (unpublished).
 func (m *Map) replacePreferred(g *Group) {
 	by := m.Nodes[m.successor(g)]
 	if by == nil {

@@ -12,9 +12,9 @@ import (
 )
 
 // This file changes the number of shards. Clients do not depend on which shard owns a slot: plain
-// mode hides the shards, and cluster clients follow redirects. An operator therefore only needs to
-// give a count, and the slots are divided evenly. Slots can also be moved to a named node
-// (moves.go).
+// (non-cluster) mode hides the shards, and cluster clients follow redirects. An operator therefore
+// only needs to give a count, and the slots are divided evenly. Slots can also be moved to a named
+// node (moves.go).
 
 // FirstGroup is the initial shard of a server in plain mode. It is never deleted, and its primary
 // is reported as the primary of the whole server.
@@ -114,7 +114,8 @@ func withoutSlots(m *Map, node string, named []*Group) *Group {
 	return nil
 }
 
-// spread starts the migrations that divide all slots evenly among groups. m must be unpublished.
+// spread starts the migrations that divide all slots evenly among groups. It modifies m, which must
+// be a copy that no reader has seen yet (unpublished).
 func (m *Map) spread(groups []*Group, want *Shards) {
 	quota := map[uint32]int{}
 	for i, g := range groups {
@@ -165,8 +166,8 @@ func (m *Map) DataNodes(without string) (count int) {
 	return count
 }
 
-// PlaceShards is like Place for plain mode. It never changes the first shard, which is on all
-// nodes, but counts it toward the load of its current leader.
+// PlaceShards is like Place for plain mode. It never changes the first shard (FirstGroup), which is
+// on all nodes, but counts it toward the load of its current leader.
 //
 // With fewer than Replicas data nodes, one node hosts all other shards, because a shard with two
 // replicas would depend on both nodes. These shards then move only if a node is leaving.
@@ -190,7 +191,8 @@ func (m *Map) PlaceShards(lost map[string]bool, progress func(group uint32) Prog
 	return nil
 }
 
-// movable returns the groups whose replicas may move.
+// movable returns the groups whose replicas may move. That excludes FirstGroup in plain mode, which
+// PlaceShards indicates with m.still.
 func (m *Map) movable() []uint32 {
 	ids := m.GroupIDs()
 	if m.still {

@@ -109,7 +109,8 @@ type SlotError struct {
 // Error implements error.
 func (e *SlotError) Error() string { return fmt.Sprintf("slot %d %s", e.Slot, e.Problem) }
 
-// set assigns slots to a shard. m must be unpublished.
+// set assigns slots to a shard. It modifies m, which must be a copy that no reader has seen yet
+// (unpublished).
 func (m *Map) set(ranges []Range, group uint32) {
 	for _, r := range ranges {
 		for s := r.First; s <= r.Last; s++ {
@@ -145,8 +146,8 @@ func (m *Map) give(node string, ranges []Range) error {
 	return nil
 }
 
-// HomeOf returns the first shard whose preferred primary is node, or nil. Redis would call it the
-// shard of that master.
+// HomeOf returns the lowest-numbered shard that node should lead (as its preferred primary), or
+// nil. Redis would call it the shard of that master.
 func (m *Map) HomeOf(node string) *Group {
 	for _, id := range m.GroupIDs() {
 		if g := m.Groups[id]; g.Preferred == node {
@@ -174,8 +175,8 @@ func (m *Map) createShard(node string) *Group {
 	m.Groups[g.ID] = g
 	// All members bootstrap the shard together, so that even the first write reaches a majority.
 	g.Members = placer{Map: m}.wanted(g, Replicas)
-	// If one member is missing, add a failed node. Two of three are a majority, and the shard
-	// tolerates a failure as soon as the third returns.
+	// If only two nodes are available, make a failed node the third member. The two are a majority
+	// without it, and the shard tolerates a failure as soon as the third returns.
 	for _, id := range m.NodeIDs() {
 		if n := m.Nodes[id]; len(g.Members) == Replicas-1 && m.Level.Has(rules.FoundsWithAway) && n.Failed && !n.Witness && !n.Leaving {
 			g.Members = append(g.Members, id)

@@ -28,7 +28,7 @@ func (m *Map) SupersededBy(survivor string) []Superseded {
 }
 
 // joinedAt removes the address of a newly joined node from m.Supersedes, so that it is no longer
-// probed. m must be unpublished.
+// probed. It modifies m, which must be a copy that no reader has seen yet (unpublished).
 func (m *Map) joinedAt(addr string) {
 	if !slices.ContainsFunc(m.Supersedes, func(s Superseded) bool { return slices.Contains(s.At, addr) }) {
 		return
