@@ -15,13 +15,15 @@ import (
 // shards at one moment. They name no keys to lock, so they lock each shard as a whole at its gate,
 // the point at which the primary admits commands.
 //
-// The lock on all keys gives one operation a shard to itself. It closes the primary's gate, and waits
-// for earlier commands and key locks. Reads at followers, cross-shard reads and queries respect it too.
+// The lock on all keys gives one operation a shard to itself. It closes the primary's gate, and
+// waits until the shard has drained: earlier commands have finished, and cross-shard transactions
+// have released their key locks. Reads at followers, cross-shard reads and queries respect it too.
 //
-// The lock is not in the log, so it ends with the primary's term, with the holder's node, or after its
-// lifetime. A shard therefore never waits for another that has lost its majority. In return, each step
-// of the holder is refused unless the lock has lasted until then, and extends it while it runs. The
-// operation thus sees all shards as they were when it took the last lock.
+// The lock is not in the log, so it ends with the primary's term, with the holder's node, or after
+// its lifetime. A shard therefore never waits for another that has lost its majority. In return,
+// each step of the holder (a batch that it runs in the shard) is refused unless the lock has lasted
+// until then, and keeps the gate closed while it runs. The operation thus sees all shards as they
+// were when it took the last lock.
 //
 // An operation that changes all keys must also hide its commit until every shard has applied it. For
 // that time, it makes the lock durable (fsm/lending_all_keys.go).
@@ -38,7 +40,7 @@ type AllKeysLock struct {
 type holding struct {
 	node     string
 	lifetime time.Duration
-	frozen   atomic.Bool // See shardState.now.
+	frozen   atomic.Bool // The shard has drained. An exclusive lock then stops shardState.now.
 
 	mu          sync.Mutex
 	term, epoch uint64 // Of the primary and of its slots. They are zero until the shard has drained.
@@ -91,8 +93,9 @@ const (
 	stuckLock = 3 * time.Second
 )
 
-// DrainTimeout returns how long a closed gate should wait for earlier commands and key locks. It
-// doubles after each failure, so that slow links or disks cannot make every attempt fail.
+// DrainTimeout returns how long a closed gate should wait for earlier commands and key locks. It is
+// twice the previous wait, within limits, so that slow links or disks cannot make every attempt
+// fail.
 func (g *Group) DrainTimeout() time.Duration {
 	return min(max(2*time.Duration(g.gate.drained.Load()), shortestDrain), longestDrain)
 }
@@ -132,8 +135,8 @@ func (g *Group) slotEpoch() (epoch uint64) {
 	return epoch
 }
 
-// beginHeld starts a step of a holder. It returns ErrNotLeader if the lock has not lasted, or if slots
-// have arrived. Otherwise, the caller must call end.
+// beginHeld starts a step of a holder. It returns ErrNotLeader if the lock has not lasted, or if
+// the shard's slots have changed since. Otherwise, the caller must call end.
 func (g *Group) beginHeld(holder uint64) (end func(), err error) {
 	c := g.gate.closed.Load()
 	if c == nil || c.held != holder || !c.addStep(g.Serving(), g.slotEpoch()) {
@@ -155,8 +158,9 @@ func (g *gate) release(c *closedGate, steps int) {
 	<-g.turn
 }
 
-// admits reports whether a cross-shard transaction passes. One that only reads may be that of a shared
-// lock's holder. It passes once the shard has drained, so that it cannot delay the lock.
+// admits reports whether a cross-shard transaction passes the closed gate. The holder's own always
+// does. Under a shared lock, so does any read-only one, because it may be running on behalf of the
+// holder. It passes only once the shard has drained, so that it cannot delay the lock.
 func (c *closedGate) admits(holder uint64, writes bool) bool {
 	return holder != 0 && holder == c.held || c.reads && !writes && c.frozen.Load()
 }
@@ -175,8 +179,9 @@ func (g *Group) LeaveGap() { g.gate.gapWanted.Store(true) }
 // shortestGap is longer than the pause between two attempts of a cross-shard transaction.
 const shortestGap = 5 * time.Millisecond
 
-// awaitGap waits until the gate may close again. The caller has the turn. The commands that waited for
-// the previous holder enter first, because consecutive locks would otherwise starve them.
+// awaitGap waits until the gate may close again. The caller holds the semaphore g.turn. The
+// commands that waited for the previous holder enter first, because consecutive locks would
+// otherwise starve them.
 func (g *gate) awaitGap(ctx context.Context) {
 	if wait := time.Until(g.notBefore); g.gapWanted.Swap(false) && wait > 0 {
 		retry.Sleep(ctx, wait)

@@ -78,7 +78,8 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	if units != nil {
 		b.applied = true
 		if g.Serving() == 0 {
-			g.Blocked.waiters.Drop(fsm.Deposed) // onFollower may already have run
+			// The entry's commands may have blocked after onFollower released all blocked clients.
+			g.Blocked.waiters.Drop(fsm.Deposed)
 		}
 	}
 	if g.Blocked.waiters.Due() {
@@ -128,7 +129,8 @@ func (g *Group) beginSnapshot() (raft.FSMSnapshot, error) {
 // loads that file at its next start.
 func (g *Group) restore(rc io.ReadCloser) error {
 	if g.begun != nil {
-		// The snapshot was written from the current state (Files.Seed).
+		// The machine already includes the snapshot: either that was written from it (Files.Seed),
+		// or a witness has loaded it in advance (witness_preload.go).
 		g.begun = nil
 		g.Startup.restoresFirst.Store(false)
 		return rc.Close()

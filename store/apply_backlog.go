@@ -29,9 +29,12 @@ const omitted = "content omitted"
 // backlogLog is the library's view of the log.
 type backlogLog struct{ endTrackingLog }
 
-// GetLog implements raft.LogStore.
+// GetLog implements raft.LogStore. It may omit the content of a command that the library reads for
+// its queue, if the size times the number of entries ahead of it exceeds backlogBytes.
 func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
-	_, shard := b.r.opt.FSM.(groupFSM) // A witness deletes entries itself.
+	// Only shards omit content. A witness (a voter without data in memory) compacts its log itself,
+	// so an entry could be gone before its turn.
+	_, shard := b.r.opt.FSM.(groupFSM)
 	ahead := int64(index - min(index, b.r.begin.applied.Load()+1))
 	if !shard || ahead == 0 {
 		return b.endTrackingLog.GetLog(index, l)

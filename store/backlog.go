@@ -13,14 +13,15 @@ import (
 // delivered yet.
 //
 // The state machine refuses writes to captured keys while a backlog is full. To keep a draining
-// backlog from getting there, the proposer delays those writes while it is high (fsm.Backlog).
+// backlog from getting there, the proposer (the primary's goroutine that builds entries) delays
+// those writes while the backlog is high, that is, above a threshold short of full (fsm.Backlog).
 //
 // A short command can record a large value, so one entry could fill a whole backlog. Limiting
 // entries by an estimate would make most of them needlessly small. Such an entry is instead guarded
 // (blocked_scripts.go): it stops where the backlog becomes high, and the rest is deferred.
 //
 // Delivery may need a key lock, so a request that holds locks or has paused the shards never waits.
-// Neither do internal operations and lease renewals. They use the space above the high mark.
+// Neither do internal operations and lease renewals. They use the space above that threshold.
 
 // backlogPoll is how often delayed requests are checked if no entry is proposed.
 const backlogPoll = 10 * time.Millisecond
@@ -35,11 +36,12 @@ type backlogThrottle struct {
 	deadline  atomic.Pointer[time.Time] // if set, no request is delayed after it
 }
 
-// gateGrace is how long writes may still be delayed while a pause or a migration waits for them.
+// gateGrace is how long writes may still be delayed while a pause or a slot migration waits for
+// them. Those close the shard's gate to new commands, and wait for the running ones (gate.go).
 const gateGrace = time.Second
 
 // hurry limits delays to gateGrace until done is called, and returns how much longer the running
-// requests may therefore take. Without it, steady writers could keep the gate from ever draining.
+// requests may therefore take. Without it, steady writers could make every such wait time out.
 func (t *backlogThrottle) hurry() (extra time.Duration, done func()) {
 	deadline := time.Now().Add(gateGrace)
 	t.deadline.Store(&deadline)
@@ -80,7 +82,9 @@ func (t *backlogThrottle) observe(backlogs []fsm.Backlog) {
 }
 
 // filter delays the requests that add to a high backlog, unless it has stalled, and returns the
-// others. inFlight is the estimate for earlier entries. The caller holds the shard's lock.
+// others. inFlight estimates the bytes that the entries in flight will add. If the result could
+// fill a backlog, filter sets request.mayFill, so that the entry is guarded. The caller holds the
+// shard's lock.
 func (t *backlogThrottle) filter(reqs []*request, backlogs []fsm.Backlog, inFlight int64) []*request {
 	if t.observe(backlogs); len(backlogs) == 0 {
 		return reqs

@@ -73,7 +73,8 @@ func (bl *Blocked) prepare(d *draft, reqs []*request) bool {
 	if d.guard.active {
 		return deferrable(u) || planted.On(planted.InternalDeferred)
 	}
-	mayFill := reqs[0].mayFill && d.level.Has(rules.BacklogStops) // see backlog.go
+	// A guarded entry also stops before it fills the backlog of a change capture (backlog.go).
+	mayFill := reqs[0].mayFill && d.level.Has(rules.BacklogStops)
 	if d.waits == nil && bl.waiters.Len() == 0 && !mayFill {
 		return true
 	}
@@ -87,7 +88,9 @@ func (bl *Blocked) prepare(d *draft, reqs []*request) bool {
 			d.guard = guard{active: true, room: knob.GuardedBytes.Of(maxGuardedBytes) >> bl.backoff}
 		}
 	}
-	if b := u.Borrowed(); b != nil && b.Tx.WaitersBefore != 0 { // see fsm/lending_pipeline.go
+	// Pipelined cross-shard scripts have their own list of keys at which to stop, to which this
+	// shard adds those of its waiters (fsm/lending_pipeline.go).
+	if b := u.Borrowed(); b != nil && b.Tx.WaitersBefore != 0 {
 		hashes, _ := bl.waiters.Awaited(b.Tx.WaitersBefore, math.MaxInt)
 		b.Awaited = slices.Concat(b.Awaited, hashes, d.waitHashes)
 	}

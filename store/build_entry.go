@@ -98,7 +98,7 @@ func (d *draft) add(u *fsm.Unit) {
 }
 
 // addOrdered adds u, a part of the batch whole, so that the operations after a script are skipped
-// if the script must run again.
+// if the script must be retried, for example with keys of another shard (fsm/ordered.go).
 func (d *draft) addOrdered(u, whole *fsm.Unit) {
 	if !d.ordered || whole.Order == fsm.Unordered || len(whole.Ops) == 1 || !u.RunsScript() && !u.WritesLinks() {
 		d.add(u)
@@ -160,6 +160,7 @@ type preface struct {
 }
 
 // preface reads the current state. exact means that no other entry can change it before this one.
+// Only then can keys be chosen for eviction.
 func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	now, level := g.now(), g.opt.Level()
 	g.mu.RLock()
@@ -172,6 +173,9 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 		g.Eviction.rounds = 0
 	}
 	s.limits = append(s.limits, g.machine.Scripting.Let()...)
+	// The following limits enforce the memory limit of the process, not maxmemory
+	// (memory_share.go). If memory is low, commands that Redis flags as denyoom are refused. If it
+	// is nearly gone, so are others that may allocate, such as EXPIRE.
 	if headroom.Low(copies * requestBytes(reqs)) {
 		if s.limits = append(s.limits, fsm.DenyMemory()); headroom.InReserve() {
 			s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.DenyGrowth()}, level)...)
@@ -187,6 +191,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	}
 	s.writeBacks = g.Participant.completedWriteBacks(g.machine)
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)
+	// Every replica must run scripts with the primary's settings and time.
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.RunsScript() || q.unit.RecordsScript() }) {
 		s.limits = slices.Concat(s.limits, g.machine.Scripting.Renamed(), g.machine.Scripting.Budget(headroom.ScriptBudget()), g.machine.Scripting.AnyKey(),
 			[]fsm.Op{fsm.ScriptTime(microsWithin(now))})
@@ -270,6 +275,7 @@ func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 		}
 		from = n
 	}
+	// The commit of an atomic restore (Switches) replaces all data, and must end its entry.
 	d.requests, d.closed = append(d.requests, q), d.closed || q.unit.Switches()
 	return true
 }

@@ -11,8 +11,8 @@ import "time"
 const commitFlush = 2 * time.Millisecond
 
 // FlushCommit waits until an entry after the index known has been applied and no other follows
-// promptly. It returns a mark for followers to pass to Learn, or false if one of the channels or
-// the group is closed first.
+// promptly. It returns that log position (a mark) for followers to pass to Learn, or false if one
+// of the channels or the group is closed first.
 func (g *Group) FlushCommit(known uint64, ended, stop, news <-chan struct{}) (Mark, bool) {
 	g.applyWaiters.waiting.Add(1)
 	defer g.applyWaiters.waiting.Add(-1)

@@ -8,6 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// This file tells whether a group's replicas are distant. If so, the leader does not wait for one
+// round trip before it begins the next. That applies to log entries (flight.go), and to the rounds
+// of messages that confirm its leadership for reads (rounds.go).
+
 // A distantTransport measures the network, and can send entries without waiting for the answers to
 // earlier ones. peer.GroupTransport documents the methods.
 type distantTransport interface {

@@ -8,6 +8,15 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// This file runs a batch of one client's commands (fsm.Unit) on a shard. Writes go through the Raft
+// log. Reads run on the local state, once a majority has confirmed that this replica leads, or
+// under a read lease (lease.go).
+//
+// In Do, a batch first passes the gate, which holds back commands while their slots are handed to
+// another shard, or while one operation has locked all keys (gate.go). That operation's own batches
+// have Held set, and bypass the gate. A waiter is a client that is blocked in a command such as
+// BLPOP.
+
 // Do runs a batch: through the log if it writes, after a confirmation round if
 // it only reads. It blocks until the batch is answered. After an error nothing
 // was written to u.Reply.
@@ -25,7 +34,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 		}
 		defer end()
 	}
-	if u.Borrowed() != nil {
+	if u.Borrowed() != nil { // A cross-shard transaction that this shard coordinates.
 		defer g.awaitDelivery()
 		return g.Participant.run(u)
 	}
@@ -41,6 +50,9 @@ func (g *Group) Do(u *fsm.Unit) error {
 		if waited && u.Abandoned != nil && u.Abandoned() {
 			return ErrAbandoned
 		}
+		// Skip the rest of an ordered batch from the first slot that has left, so that its retry
+		// keeps the order. An Unsharded batch was routed as if there were only one shard, and is
+		// misrouted if this shard no longer has all slots.
 		ordered := u.Order == fsm.StopOnRetry && len(u.Ops) > 1 && !g.opt.Machine.Cluster
 		if g.gate.needed.Load() && (ordered || u.Unsharded) {
 			return g.doServed(u)
@@ -121,6 +133,7 @@ func (g *Group) doRead(u *fsm.Unit) error {
 	u.InSteps = true
 	defer func() { u.InSteps = false }()
 	since := uint64(0) // see Participant.beforeLockedRead
+	// alone means that the read relies on the lease instead of a confirmation.
 	for alone := g.leased(); ; alone = false {
 		if !alone {
 			if err := g.Confirm(); err != nil {
@@ -156,6 +169,7 @@ func (g *Group) doRead(u *fsm.Unit) error {
 // Participant.beforeLockedRead.
 func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (done bool, err error), err error) {
 	if g.machine.Staging().Loading() && fsm.AsksMembership(u) {
+		// Other regions may read this while a restore is loaded, to see that they lag.
 		return nil, g.unusable
 	}
 	if err := cmp.Or(g.unusable, g.copying()); err != nil {
@@ -164,10 +178,13 @@ func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (d
 	if u.Waiter != nil && g.Serving() == 0 {
 		return nil, ErrNotLeader // onFollower, which answers the waiters, may already have run
 	}
+	// A read must not see elements that are due to waiters. Another region's query is exempt,
+	// because it could end up inside an entry, and its answer must describe whole entries.
 	if g.Blocked.waiters.Due() && !fsm.AsksRegion(u) && !planted.On(planted.ReadBeforeWaiter) {
 		return g.serveFirst, nil
 	}
 	if g.machine.Scripting.NeedsEngine(u, g.opt.Level()) {
+		// The feature level selects a newer Lua engine, which the shard adopts with its next entry.
 		return func(*fsm.Unit) (bool, error) { return false, g.propose(&fsm.Unit{}) }, nil
 	}
 	if g.machine.KeyLoans.Open() > 0 {
@@ -186,7 +203,8 @@ func (g *Group) serveFirst(u *fsm.Unit) (done bool, err error) {
 
 // commitFirst commits what a batch needs after it could not run as a read.
 func (g *Group) commitFirst(u *fsm.Unit) (done bool, err error) {
-	if u.Writes() { // a read that has something to store: fsm/unit.go
+	if u.Writes() {
+		// The read has turned out to have something to store, so it runs as a write (fsm/unit.go).
 		if g.Serving() == 0 {
 			return true, ErrNotLeader
 		}
@@ -204,8 +222,8 @@ func (g *Group) commitFirst(u *fsm.Unit) (done bool, err error) {
 func (g *Group) DoStale(u *fsm.Unit) error { return g.readLocal(u, 0) }
 
 // DoLinearizable runs a read-only batch on a replica that has applied all acknowledged writes (see
-// Reach). now is the time of the mark. It returns ErrNotLeader if a key has expired by now but not
-// by the committed time, because only the primary can answer then.
+// Reach). now is the primary's time (Mark.Time). It returns ErrNotLeader if a key has expired by
+// now but not by the committed time, because only the primary can answer then.
 func (g *Group) DoLinearizable(u *fsm.Unit, now int64) error { return g.readLocal(u, now) }
 
 // readLocal reads the local state at the time now, or at the shard's time if that is later.

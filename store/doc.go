@@ -38,12 +38,13 @@
 //   - An entry that depends on the exact state is alone in flight (independent.go).
 //   - Clients never see a state that is being loaded.
 //   - The entries that a replica finds in its log at startup are synced before they count.
-//   - A log segment has its name only while it is complete, and the oldest loses its name first.
+//   - A log file gets the name of a segment only once it is initialized and synced. Segments are
+//     deleted oldest first, so a crash leaves no gap between them.
 //   - The log never uses the disk space for the next snapshot (disk_space.go).
 //   - A replica has one state in memory. It frees that state before it restores a snapshot, which
 //     by then is complete on disk and has a verified checksum.
 //   - In the term in which a replica starts, it votes only for the candidate that it is known to
-//     have voted for.
+//     have voted for. A lost record of its vote therefore cannot cause a second vote (stable.go).
 //   - A voter judges a candidate by its log, not by the voter's own configuration (unknown_candidates.go), and
 //     identifies it by ID, never by address (signed.go).
 //   - The Raft library is shut down only when no caller waits for it, because it may never answer

@@ -1,7 +1,9 @@
 package store
 
-// If a node's shards share maxmemory, the node decides which of them evict (node/internal/eviction).
-// This file is the shard's side: it describes its keys, carries out orders, and lets writes wait.
+// If a node's shards share maxmemory, the node decides which of them evict
+// (node/internal/eviction). In each round of eviction, it collects a sample of keys from each
+// primary (a survey), and then tells each how much to free (an order). This file is the shard's
+// side: it answers surveys, carries out orders, and lets writes wait.
 
 import (
 	"context"
@@ -63,7 +65,8 @@ const surveySize = 64
 
 var errNotEvicted = errors.New("the chosen keys cannot be evicted")
 
-// orderSettings returns the settings for orders. A round is too costly to evict only a few keys.
+// orderSettings returns the settings for orders. It raises the tenacity, and thus the keys per
+// entry, because a round is too costly to evict only a few keys.
 func (ev *Eviction) orderSettings() *fsm.MemoryLimit {
 	l := *ev.limits.Load()
 	l.Tenacity = max(l.Tenacity, catchUpTenacity)

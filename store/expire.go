@@ -25,8 +25,8 @@ type expiry struct {
 	waiters *fsm.Waiters
 	latency latencyMonitor
 
-	step  stepSize      // for an empty entry
-	added atomic.Int64  // new expiries that no entry has made up for yet
+	step  stepSize      // how many keys an empty entry deletes
+	added atomic.Int64  // new expiry times, which raise the next entry's limit (expiresWith)
 	on    atomic.Bool   // if false, delete only keys that clients wait for; see SetActiveExpire
 	sweep chan struct{} // signals that a client is blocked on an expired key
 	due   chan struct{} // signals that a key expires before next

@@ -25,6 +25,10 @@ import (
 //
 // Only the time during which this process was running counts (RunningClock), so a process that was
 // paused does not suspect its peers.
+//
+// The detector replaces the timers of the Raft library while a leader is known (raft_timers.go). It
+// also sends the less frequent heartbeats of an idle group, which is called quiescent or calm
+// (quiescence.go).
 
 // silenceSteps is the least number of heartbeats that fit into the configured limit on silence.
 const silenceSteps = 8
@@ -153,7 +157,9 @@ func (d *failureDetector) check(passed, limit time.Duration) {
 		}
 		d.known = leader
 	}
-	switch lag := r.Lag(); { // This also samples the lag of an unused follower.
+	// Lag works by sampling. Call it in every role, so that it is up to date even on a follower
+	// that nobody reads from.
+	switch lag := r.Lag(); {
 	case r.raft.State() == raft.Leader && r.resigned(d.term):
 		r.forgetLeader(d.own, d.term)
 	case r.raft.State() == raft.Leader:
@@ -192,7 +198,9 @@ func (d *failureDetector) checkLeader(passed time.Duration) {
 	d.quiet += passed
 	if contact := r.raft.LastContact(); contact != d.contact {
 		d.contact, d.quiet = contact, min(passed, max(time.Since(contact), 0))
-		d.suspect, d.probed = d.probed && cutOff(), false // A leader that cannot receive may still send.
+		// A heartbeat does not clear the suspicion if the leader was probed and is still
+		// unreachable, because a leader that cannot receive may still send.
+		d.suspect, d.probed = d.probed && cutOff(), false
 	}
 	d.suspect = r.doubted.Swap(false) || d.suspect
 	overdue := r.overdueAfter(d.contact)
@@ -205,6 +213,7 @@ func (d *failureDetector) checkLeader(passed time.Duration) {
 	d.askLeader()
 	d.probed = true
 	if watched && links.ReceivingFrom(d.leader, d.quiet) {
+		// A transfer from the leader is making progress, and may be delaying its heartbeats.
 		d.quiet = 0
 	}
 	unreachable := d.quiet >= overdue+probeTime && cutOff()

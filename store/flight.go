@@ -19,7 +19,8 @@ import (
 // would wait for a whole round trip.
 
 const (
-	// maxInFlight limits the entries in flight, and likewise the confirmation rounds.
+	// maxInFlight limits the entries in flight, and likewise the rounds that confirm leadership for
+	// reads (rounds.go).
 	maxInFlight = 32
 	// maxBytesInFlight is the size from which the next entry waits. With one more entry, they all
 	// fit into the log cache.
@@ -29,8 +30,8 @@ const (
 // flight tracks the independent entries that are proposed but not yet answered.
 type flight struct {
 	entries, bytes atomic.Int64
-	growth         atomic.Int64  // See Group.independent.
-	captured       atomic.Int64  // The sum of request.captured.
+	growth         atomic.Int64  // The estimated bytes that they add to the data.
+	captured       atomic.Int64  // Likewise for the backlogs of change captures (backlog.go).
 	took           movingAverage // The time from proposal to answer.
 	landed         chan struct{} // Signaled when an entry has been answered.
 
@@ -102,7 +103,7 @@ func (g *Group) launch(reqs []*request, growth int64) {
 		}
 		took, err := g.settle(b, err)
 		switch {
-		case err == errLeft:
+		case err == errLeft: // Its clients were already answered; see stuck.go.
 		case err == ErrNotLeader && g.Leading():
 			// A leadership transfer is in progress, and may fail. Resubmitting the entry could put
 			// it after later ones, so its requests get a new one, which Group.apply retries.

@@ -33,13 +33,14 @@ type gate struct {
 	closed atomic.Pointer[closedGate] // nil while the gate is open
 	sealed atomic.Pointer[closedGate] // nil if no slots are sealed
 
-	clock     openClock
+	clock     openClock    // stands still while the gate is closed; see lease_clock.go
 	drained   atomic.Int64 // how long it last waited for earlier commands
-	notBefore time.Time    // the end of the gap, if there is one; guarded by turn
+	notBefore time.Time    // see LeaveGap; guarded by turn
 	rejected  atomic.Bool  // see TakeRejected
-	gapWanted atomic.Bool  // see LeaveGap
+	gapWanted atomic.Bool  // the next closing waits until notBefore
 }
 
+// closedGate describes which commands a gate holds back. opened is closed when they may pass.
 type closedGate struct {
 	slots  fsm.SlotSet
 	held   uint64 // batches with this fsm.Unit.Held pass, unless it is 0
@@ -196,6 +197,7 @@ func (g *Group) HoldWrites(ctx context.Context, limit time.Duration) (open func(
 	return g.closeGate(ctx, limit, c)
 }
 
+// closeGate implements Hold and its variants, and closes the gate as c describes.
 func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGate) (open func(), err error) {
 	select {
 	case g.gate.turn <- struct{}{}:
@@ -234,7 +236,9 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 		open()
 		return nil, err
 	}
-	g.now() // This is the time at which the clock stops.
+	// Update the shard's time once more. Under an exclusive lock on all keys, it stays at this
+	// value from here on (shardState.now).
+	g.now()
 	c.frozen.Store(true)
 	c.begin(term, g.slotEpoch(), open)
 	return open, nil

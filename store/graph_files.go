@@ -58,7 +58,7 @@ func (g *graph) loadIfFits(file *os.File) error {
 	if err != nil {
 		return err
 	}
-	need := 3 * info.Size() // Its buffers grow.
+	need := 3 * info.Size() // Load needs more than the size, because its buffers grow.
 	if !headroom.Take(need) {
 		return errors.New("too little memory is free")
 	}
@@ -89,7 +89,8 @@ func (f *graphFiles) save(g *graph, closing bool) {
 }
 
 func (f *graphFiles) write(g *graph) error {
-	if f.disk != nil && (f.disk.Full() || f.disk.Free()-f.disk.minFree.Load() < g.MemUsage()) { // That is more than the file needs.
+	// The graph's size in memory is an upper bound for that of its file.
+	if f.disk != nil && (f.disk.Full() || f.disk.Free()-f.disk.minFree.Load() < g.MemUsage()) {
 		return errors.New("too little disk space is left")
 	}
 	if err := os.Mkdir(f.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {

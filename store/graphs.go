@@ -16,7 +16,9 @@ import (
 
 // Vector search finds nearest neighbors in an HNSW graph, of which a search index has one for each
 // HNSW vector field. Inserting (linking) a vector is slow, so a write only stores it as pending,
-// and this file links it in the background. Until then, queries scan it directly.
+// and this file links it in the background. Until then, queries scan it directly. The pending
+// vectors are the graph's backlog, and the graph is congested if that has grown by more than
+// maxBacklog.
 
 // graphs links the pending vectors of a replica's indexes into their HNSW graphs. It does not need the
 // shard's lock for that, so applying an entry never waits for a graph. Instead, the primary delays
@@ -41,7 +43,7 @@ type graph struct {
 	kind, name string        // The key and value that identify it in log messages.
 	file       string        // Empty for a FLAT field.
 
-	lowestBacklog int    // A rebuild's backlog does not delay writes.
+	lowestBacklog int    // Growth counts from here, so that a rebuild does not delay writes.
 	saved         uint64 // Changes at the time of the file.
 	nextSave      time.Time
 }
@@ -93,9 +95,11 @@ func (gs *graphs) run(stop <-chan struct{}) {
 }
 
 // applied reports whether the log has been applied. Before that, a graph's file would match too few
-// vectors. Startup.Replaying reports the end while the last entries are still being applied, but it is
-// the only sign on a follower whose log ends with an entry of Raft's own. end keeps the time of
-// that sign between calls.
+// vectors.
+//
+// The state machine never sees Raft's own entries. If a follower's log ends with one, only
+// Startup.Replaying shows the end, but it does so while the last entries are still being applied.
+// applied then waits for a margin, and end keeps the start of that wait between calls.
 func (su *Startup) applied(end *time.Time) bool {
 	const margin = 5 * time.Second
 	if su.replica.Serving() != 0 || su.state.usable(func(m *fsm.Machine) bool { return m.Index() >= su.replayTo }) {
@@ -132,7 +136,8 @@ func (gs *graphs) refresh() bool {
 	return true
 }
 
-// graphsOf returns the complete vector fields, and the file names of all.
+// graphsOf returns the vector fields that need background work, and the file names of all HNSW
+// fields.
 func graphsOf(m *fsm.Machine) (found []*graph, files []string) {
 	for _, x := range m.Search().All() {
 		for field, vectors := range x.Vectors() {
@@ -141,7 +146,9 @@ func graphsOf(m *fsm.Machine) (found []*graph, files []string) {
 				g.file = fmt.Sprintf("%016x-%d.hnsw", x.Def.ID, field.Number) // FT.ALTER keeps both.
 				files = append(files, g.file)
 			}
-			if !x.Lacks(field) || x.Stalled() != nil && vectors.Len() == 0 { // Work returns its pages.
+			// Skip a field that is still being built. If its build has stalled and left it empty,
+			// include it, so that Work returns its memory to the system.
+			if !x.Lacks(field) || x.Stalled() != nil && vectors.Len() == 0 {
 				found = append(found, g)
 			}
 		}
@@ -159,7 +166,9 @@ func (gs *graphs) work(stop <-chan struct{}) bool {
 	return len(busy) > 0
 }
 
-// workOneTurn repeats step for one time slice. It returns false if step did, or if stop is closed.
+// workOneTurn repeats step for one time slice. It first waits for a turn, which limits how many
+// processors such work takes from commands (see Search). It returns false if step did, or if stop
+// is closed.
 func workOneTurn(stop <-chan struct{}, step func() bool) bool {
 	if !takeTurn(stop) {
 		return false

@@ -8,9 +8,9 @@ import (
 )
 
 // If the other replicas are distant, a shard has several entries in flight, so that a write does
-// not wait for the round trip of an earlier one. The proposer then no longer sees the state on
-// which an entry will run, but it needs that state for WATCH, eviction, key locks and blocked
-// clients. Two designs were considered:
+// not wait for the round trip of an earlier one. The proposer, which builds the entries, then no
+// longer sees the state on which an entry will run, but it needs that state for WATCH, eviction,
+// key locks and blocked clients (waiters). Two designs were considered:
 //
 //  1. Decide these in the state machine. Every entry could then overlap, but watches, waiters and
 //     access times would become replicated state, and reads would have to be logged.
@@ -24,8 +24,9 @@ import (
 // Invariants:
 //
 //   - Either all entries in flight are independent, or there is only one.
-//   - An independent entry has no watched transaction and no internal operation of a request, except
-//     those of captures. Key locks and slot ownership therefore cannot change while one is in flight.
+//   - An independent entry has no watched transaction and no internal operation of a request,
+//     except those of change captures (CHANGES CREATE). Key locks and slot ownership therefore
+//     cannot change while one is in flight.
 //   - No entry is built while one in flight may unblock a waiter. An independent entry neither
 //     blocks a client nor unblocks one that was waiting when the entry was built. Readers of
 //     captures are exempt: they are served after any entry that has added to their stream.

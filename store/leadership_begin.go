@@ -11,10 +11,11 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// A new leader may serve once it has applied everything that earlier leaders committed. The library
-// starts each term with a no-op entry, whose commit also commits all earlier entries. Waiting with
-// raft.Barrier would cost a second entry, with its syncs and messages, while clients wait. The
-// replica therefore watches the no-op entry, and uses a barrier only if that is inconclusive.
+// A new leader may serve once it has applied everything that earlier leaders committed. The Raft
+// library starts each term with a no-op entry, whose commit also commits all earlier entries.
+// Waiting with raft.Barrier would cost a second entry, with its syncs and messages, while clients
+// wait. The replica therefore watches the no-op entry, and uses a barrier only if that is
+// inconclusive.
 
 // beginning tracks a new leader's progress toward serving.
 type beginning struct {

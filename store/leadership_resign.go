@@ -8,10 +8,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader whose disk or network has failed cannot use Raft's leadership transfer, which runs on the
-// main loop and must replicate all entries first. It resigns instead: it answers its clients, stops
-// sending requests, and denies that it leads when its followers ask. They then elect a successor, as
-// after a crash. None of this waits for the disk. The library steps down when its main loop is free.
+// A leader whose disk or network has failed cannot use Raft's leadership transfer, which runs on
+// the main loop and must replicate all entries first. It resigns instead: it answers its clients,
+// stops sending requests, and denies that it leads when its followers ask. They then elect a
+// successor, as after a crash. None of this waits for the disk. The Raft library steps down when
+// its main loop is free.
 
 const (
 	// abstention is how long a replica does not stand for election after it has resigned. It has the

@@ -26,7 +26,8 @@ const longestProbePause = 20 * time.Millisecond
 func (r *Replica) campaignAfterRestart(own ownTransport) {
 	defer r.wg.Done()
 	term := r.raft.CurrentTerm()
-	// In term 1 the group is being founded. A sole voter is started by its node.
+	// In term 1 the group is being founded. A sole voter is started by its node. A witness, which
+	// has no data to serve, should not lead.
 	if others, _ := r.voters(); term <= 1 || len(others) == 0 || !r.serves(raft.Server{ID: r.id}) {
 		return
 	}

@@ -39,7 +39,7 @@ func (r *Replica) Succeed(ctx context.Context, gone string) {
 	}
 }
 
-// forgetLeader makes the library forget the leader of a term, even if that is this replica, by
+// forgetLeader makes the Raft library forget the leader of a term, even if that is this replica, by
 // injecting a heartbeat without a sender. A heartbeat from a live leader reverses the effect.
 func (r *Replica) forgetLeader(own ownTransport, term uint64) bool {
 	_, err := own.Own(&raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term})

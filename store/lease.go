@@ -34,8 +34,8 @@ import (
 type promiser interface {
 	// AskPromise is like AskStatus, and also requests a promise.
 	AskPromise(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, want Promise, answer func(Status, error))
-	// SetVoteGuard installs a check that runs before a vote request reaches the library. A refused
-	// request gets an error.
+	// SetVoteGuard installs a check that runs before a vote request reaches the Raft library. A
+	// refused request gets an error.
 	SetVoteGuard(refuses func(candidate string) bool)
 }
 
@@ -254,7 +254,8 @@ func (s boundVotes) SetUint64(key []byte, n uint64) error {
 	return s.StableStore.SetUint64(key, n)
 }
 
-// boundTransport keeps this replica from requesting votes during a promise.
+// boundTransport keeps this replica from requesting votes during a promise. It also suppresses
+// pre-votes shortly after this replica has stopped leading (Replica.abstains).
 type boundTransport struct {
 	Transport
 	r *Replica

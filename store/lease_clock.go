@@ -20,9 +20,10 @@ import (
 // The primary's reading follows its monotonic clock, but only while holders can renew. It stands
 // still while no node admits renewals, or the shard refuses them.
 //
-// The reading also stays within an allowance of the one that was committed when the previous entry
-// was built, so an outage costs one allowance at most. A limit for each entry would be simpler, but
-// many overlapping entries can be built during one outage.
+// The primary may notice an outage late. The allowance is the time that an outage may still cost a
+// lease: a fraction of the shortest TTL, up to maxAllowance. A reading exceeds the one that was
+// committed when the previous entry was built by at most the allowance. A limit for each entry
+// would be simpler, but many overlapping entries can be built during one outage.
 
 const (
 	maxAllowance = 20 * time.Second
@@ -52,8 +53,9 @@ type leaseClock struct {
 	base    time.Duration // The reading that was committed when it was taken.
 }
 
-// openClock is a clock that stands still while the gate is closed. Sampling the gate would not do, because
-// frequent short closures would then stop leases from ever expiring.
+// openClock is a clock that stands still while the shard's gate is closed, which holds back
+// renewals and other commands (gate.go). Sampling the gate would not do, because frequent short
+// closures would then stop leases from ever expiring.
 type openClock struct {
 	mu      sync.Mutex
 	behind  time.Duration
@@ -95,7 +97,8 @@ func (c *leaseClock) view(m *fsm.Machine) leaseView {
 	return leaseView{ms(m.Leases().ShortestTTL()), ms(m.Leases().NextExpiry()), ms(committed), own, m.Waiting.Waiters().AwaitDeletion()}
 }
 
-// runs reports whether holders can renew. An outdated answer uses up a part of the allowance.
+// runs reports whether holders can renew. The answer may be up to half an allowance old. The clock
+// keeps running during that delay, which uses up a part of the allowance.
 func (c *leaseClock) runs(v leaseView) bool {
 	return c.primary.Serving() != 0 && c.renewable(v.allowance()/2)
 }
@@ -120,7 +123,8 @@ func (c *leaseClock) read(v leaseView, reqs []*request) []fsm.Op {
 	return []fsm.Op{fsm.LeaseClockReading(c.origin, c.reading.Milliseconds())}
 }
 
-// endsWithAcquire lets the clock start with a shard's first lease. In the rare other cases, it starts
+// endsWithAcquire reports whether the last command is LEASE ACQUIRE. That lets the clock start with
+// a shard's first lease. If that command is elsewhere in its batch, which is rare, the clock starts
 // one entry later.
 func (q *request) endsWithAcquire() bool {
 	ops := q.unit.Ops

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/raftaccess"
 )
 
-// endTrackingLog corrects the library's cached last entry when that entry is deleted.
+// endTrackingLog corrects the Raft library's cached last entry when that entry is deleted.
 //
 // The library updates its cache only when it appends. After it has installed a snapshot, or has
 // deleted a conflicting tail and found no space for the replacement, it would vote and answer by

@@ -2,8 +2,8 @@ package store
 
 // A change capture is a stream of key changes for clients. If changes may be missing, it gets a
 // reset entry, which tells its readers to rebuild what they have derived from it. A replica that is
-// forced to continue without its peers may lack acknowledged writes. That is noted beside its vote
-// before it starts, so that the readers of change captures get a reset.
+// forced to continue without its peers may lack acknowledged writes. That is noted in its stable
+// store before it starts, so that the readers of change captures get a reset.
 
 const keyLoss = "quorate-lost-writes"
 

@@ -32,7 +32,7 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 	for i := range u.Ops {
 		own, shared := s.needs(&u.Ops[i])
 		switch {
-		case own+shared < headroom.Asking:
+		case own+shared < headroom.Asking: // Too small to need a reservation.
 		case !headroom.Take(own):
 			u.Unaffordable(i)
 		case shared > largest && !s.promised.change(largest, shared):
@@ -50,6 +50,8 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 }
 
 // needs returns how many bytes an operation needs while it waits, and how many only when it runs.
+// The former (own) add up over all waiting operations. Of the latter (shared), the shard reserves
+// only the largest; see reservation.
 func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 	if op.Writes() {
 		own = copies * int64(opBytes(op))
@@ -61,15 +63,18 @@ func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 	}
 	demand := s.machine.Demand(op)
 	if n := s.machine.WriteBackBytes(op); n > leastShare {
+		// A large write-back is reserved separately, together with those that are still pending.
 		own += (n + s.machine.KeyLoans.OwedBytes()) * transferCopies()
-	} else { // The shard limits their sum; see fsm/lending_backlog.go.
+	} else { // The shard limits the sum of small write-backs; see fsm/lending_backlog.go.
 		demand = max(demand, n*transferCopies())
 	}
 	switch {
-	case !s.machine.Level().Has(rules.Allowances): // Nothing would limit the sum.
+	case !s.machine.Level().Has(rules.Allowances):
+		// Without allowances, nothing limits what the operations of an entry allocate together.
 		return own + demand, 0
 	case demand >= headroom.Asking && op.Writes():
-		return own, demand * primaryNodes() // Each of them may admit as much at this moment.
+		// Each node that leads one of this process's shards may be admitting as large a write now.
+		return own, demand * primaryNodes()
 	}
 	return own, demand
 }

@@ -16,14 +16,17 @@ import (
 // bytes that its commands may allocate. Every replica then refuses the same commands.
 //
 // All shards of a node can grow at the same time, so each entry gets only its shard's part of the
-// free memory. Before a shard takes another part, the node applies what the others have taken. A pool in
-// the process would refuse less, but would miss the shards whose primaries are on other nodes.
+// free memory. Before a shard that has grown takes another part, it waits until the node's other
+// shards have applied their logs, so that the free memory reflects their growth too. One pool for
+// the whole process would refuse fewer commands, but it could not limit the shards whose primaries
+// are on other nodes.
 
 // leastShare is the number of bytes that any entry may use.
 const leastShare = 1 << 20
 
-// allowance returns how many bytes the commands of an entry may allocate. That is enough for the largest
-// one, if it still fits. The caller holds the shard's lock.
+// allowance returns how many bytes the commands of an entry may allocate. That is normally the
+// shard's part of the free memory, but it rises to what the largest command needs if that still
+// fits. The caller holds the shard's lock.
 func (s *shardState) allowance(reqs []*request) int64 {
 	free, shards := headroom.Allowance(), shardsInMemory.Load()
 	if shards < 2 {
@@ -31,14 +34,17 @@ func (s *shardState) allowance(reqs []*request) int64 {
 	}
 	share := free / 4 * 3 / shards // The rest is for the growth between two calls of awaitNeighbors.
 	if reserved := s.promised.bytes(); max(reserved, headroom.Asking) > share {
+		// Leave out what other shards have reserved. Primaries on other nodes may be counting on
+		// the same memory, so divide the rest among the nodes.
 		unclaimed := (free - headroom.Promised() + reserved) / primaryNodes()
 		share = max(share, min(s.largestDemand(reqs), max(unclaimed, headroom.Asking)))
 	}
 	return min(free, share+leastShare+copies*requestBytes(reqs))
 }
 
-// growthLimit returns how many bytes an entry may add to the data, or math.MaxInt64. It lies above the
-// allowance, so that small writes fail only if they are the cause. The caller holds the shard's lock.
+// growthLimit returns how many bytes an entry may add to the data, or math.MaxInt64. If memory
+// permits, it exceeds the allowance, so that a large command that uses up its allowance does not
+// make the small writes after it fail. The caller holds the shard's lock.
 func (s *shardState) growthLimit(reqs []*request) int64 {
 	if !headroom.Limited() {
 		return math.MaxInt64
@@ -79,7 +85,8 @@ func (g *Group) awaitNeighbors() {
 		r := key.(*Replica)
 		for last := r.lastIndex(); r.hasApplied(overdue.(uint64)) && !r.hasApplied(last); {
 			if !retry.SleepOrStop(ctx, g.stopped, time.Millisecond) {
-				neighbors.CompareAndSwap(r, overdue, last) // It must not delay this shard again.
+				// Do not wait for this replica again until it has applied that index.
+				neighbors.CompareAndSwap(r, overdue, last)
 				break
 			}
 		}

@@ -19,7 +19,10 @@ import (
 
 // Participant is a shard's side of cross-shard transactions (fsm/cross_shard.go, node/lending). It
 // locks keys and sends ("lends") their values to a coordinating shard, which runs the commands in
-// one entry. A write-back then stores the results and unlocks the keys. This type has both roles.
+// one entry. A write-back then stores the results and unlocks the keys. This type has both roles. A
+// lock is identified by its number, which is the index of the entry that took it. Transactions must
+// also pass the gate, which is closed during a slot handover and while one operation has locked all
+// keys (gate.go).
 //
 // Requests that need locked keys wait in participant_queue.go. An operation that releases a lock
 // always enters the log, because its waiters could otherwise keep it out. Group embeds this type.
@@ -142,7 +145,9 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	if err := l.wait(at.ctx, u, at); err != nil {
 		return lent, large, err
 	}
-	l.primary.awaitDelivery() // the keys' next events come from the coordinating shard
+	// Deliver this shard's keyspace events first, so that those which the coordinating shard sends
+	// for the same keys cannot overtake them.
+	l.primary.awaitDelivery()
 	if len(u.Reply.Buf) > 0 { // a null reply: watched keys have changed
 		return lent, large, ErrWatched
 	}
@@ -230,7 +235,9 @@ func (l *Participant) TakeBack(id string, number uint64, changed []fsm.HeldKey) 
 	return l.unlock(id, fsm.TakeBack(id, number, changed))
 }
 
-// unlock commits the last operation of a write-back, and passes on its replies.
+// unlock commits the last operation of a write-back, and passes on its replies. A write-back may
+// carry commands to run here. If the transaction's node waits for it, the reply consists of their
+// replies, followed by that node's ID as a bulk string. Otherwise, it is empty or an error.
 func (l *Participant) unlock(id string, op fsm.Op) error {
 	reply, err := l.always(op)
 	switch {
@@ -294,6 +301,8 @@ func (l *Participant) run(u *fsm.Unit) error {
 			}
 		}
 	}
+	// affords replaces an operation for which memory is lacking with an error reply (Raw). The
+	// transaction is then aborted in the log, unless its batch can be retried in smaller parts.
 	ops := slices.Clone(u.Ops)
 	defer l.state.affords(u)()
 	if i := slices.IndexFunc(u.Ops, func(op fsm.Op) bool { return op.Raw != nil }); i >= 0 {
@@ -324,7 +333,7 @@ func (l *Participant) run(u *fsm.Unit) error {
 		op.Borrowed = nil // Recording the outcome changes no key.
 		return op.Writes()
 	}))
-	if !open { // see Lend
+	if !open { // As in lend, waiting for the gate could deadlock.
 		return l.refuse(b, fsm.TxUnserved)
 	}
 	defer l.gate.leave(phase)
@@ -350,7 +359,7 @@ func (l *Participant) refuse(b *fsm.Borrowed, outcome fsm.Outcome) error {
 }
 
 // Ticks returns the coordinating shard's logical clock, confirmed by a majority. A transaction
-// reads it before it takes its first lock.
+// reads it before it takes its first lock, and times out a fixed number of ticks later.
 func (l *Participant) Ticks() (ticks uint64, err error) {
 	if err := l.primary.Confirm(); err != nil {
 		return 0, err
@@ -429,7 +438,9 @@ func (l *Participant) Debts() (debts []Debt) {
 		m.KeyLoans.Debts(func(d fsm.Debt, since uint64) { debts = append(debts, Debt{d, l.age(since)}) })
 	})
 	if len(debts) > 0 {
-		l.primary.awaitDelivery() // once the keys are back, their next events come from the participant
+		// Deliver this shard's keyspace events before the write-back, so that the participant's
+		// later events for the same keys cannot overtake them.
+		l.primary.awaitDelivery()
 	}
 	return debts
 }

@@ -17,10 +17,11 @@ import (
 // another shard, its coordinating shard. Until the results are written back, other requests could
 // read outdated values or have their writes overwritten.
 //
-// Requests that need locked keys wait outside the log, in order of arrival. The proposer sees the
-// state on which its entry will run, so it knows which keys are locked. A request never overtakes
-// an earlier one that needs the same key, and unrelated requests proceed. Waiting inside the log
-// would require every replica to maintain the queue.
+// Requests that need locked keys wait outside the log, in order of arrival. The proposer, the
+// primary's goroutine that builds entries, sees the state on which its entry will run, so it knows
+// which keys are locked. A request does not overtake an earlier one that needs the same key, unless
+// both only read it; turns.next has the few exceptions. Unrelated requests proceed. Waiting inside
+// the log would require every replica to maintain the queue.
 //
 // While no key is locked, this costs two comparisons per entry.
 
@@ -64,7 +65,8 @@ const lockWaitTimeout = 5 * time.Second
 // is then only slow.
 const longestLock = 30 * time.Second
 
-// Vouch lists the old locks whose coordinating shards have just answered.
+// Vouch records the old locks whose coordinating shards have just answered. Locks are identified by
+// number, which is the index of the entry that took them.
 func (l *Participant) Vouch(locks []uint64) { l.vouched.Store(&vouched{locks, time.Now()}) }
 
 type vouched struct {
@@ -134,7 +136,8 @@ func (l *Participant) beforeLockedRead(u *fsm.Unit, since uint64) (first func(*f
 	case !named && !any:
 		return nil, upTo
 	case fsm.AsksRegion(u) && m.KeyLoans.AllLocked() != 0:
-		// Inside an entry, it would see changes whose deltas do not exist yet.
+		// Another region's query waits instead of going through the log. Inside an entry, it would
+		// see changes whose deltas, which replicate them to that region, do not exist yet.
 	case named && !u.ReadOnly:
 		return func(u *fsm.Unit) (bool, error) { return true, l.primary.propose(u) }, upTo
 	}
@@ -290,13 +293,16 @@ func (t *turns) next(q *request) error {
 		return nil
 	}
 	if !t.leads && t.m.KeyLoans.AllLocked() != 0 && q.unit.Configures() {
-		return nil // A new primary needs this before it serves, and only then can the lock end.
+		// A new primary logs the shard's slots and limits before it serves. That must pass the lock
+		// on all keys, which cannot be released until the primary serves.
+		return nil
 	}
 	if q.position == nil {
 		if len(t.wanted) == 0 && !t.all && !t.m.KeyLoans.Keeps(q.unit) { // the common case
 			return nil
 		}
-		if q.unit.OnlyRenews() && !t.m.KeyLoans.Keeps(q.unit) { // It delays none of the transactions that it passes.
+		// A lease renewal may overtake waiting requests, because it delays none of them.
+		if q.unit.OnlyRenews() && !t.m.KeyLoans.Keeps(q.unit) {
 			return nil
 		}
 		q.position = &queuePosition{}
@@ -313,7 +319,8 @@ func (t *turns) next(q *request) error {
 	if p.locks {
 		after = both(after, p.node)
 	} else if slices.ContainsFunc(t.uses, func(u use) bool { return u.wantedKey != t.uses[0].wantedKey }) {
-		// It links transactions that have no key in common, and their node has not ordered those.
+		// Through a request with several keys, a transaction could wait for one with which it has
+		// no key in common. Their node has not ordered those two, so that wait could deadlock.
 		after = severalNodes
 	}
 	for _, u := range t.uses {

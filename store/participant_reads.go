@@ -19,7 +19,9 @@ func (l *Participant) Look(w *fsm.Watch, keys []fsm.NeededKey) (values []fsm.Hel
 	return l.lookWith(w, keys, func(*fsm.Machine, int64) bool { return true })
 }
 
-// Ask is like Look, and also runs read-only commands whose keys are all in this shard.
+// Ask is like Look, and also runs read-only commands whose keys are all in this shard. If one of
+// those keys has expired by the clock but not by the time in the log, Ask commits the time and
+// tries once more. Otherwise, a later primary with a slower clock could show the key again.
 func (l *Participant) Ask(w *fsm.Watch, keys []fsm.NeededKey, questions []fsm.Op, proto int) (values []fsm.HeldKey, answers [][]byte, ok bool, err error) {
 	aged := false
 	answer := func(m *fsm.Machine, now int64) bool {
@@ -74,6 +76,7 @@ func (l *Participant) lookWith(w *fsm.Watch, keys []fsm.NeededKey, answer func(m
 		l.state.machine.Waiting.Watch(w, k.DB, k.Key, now)
 	}
 	if w.Place != nil {
+		// The command blocks on these keys, and joins their queues of blocked clients.
 		l.state.machine.Waiting.LineUp(w)
 		l.serveBlocked()
 	}
@@ -86,7 +89,7 @@ func (l *Participant) Unchanged(w *fsm.Watch) (bool, error) {
 	if err := l.primary.Confirm(); err != nil {
 		return false, err
 	}
-	if l.gate.exclusive() != nil {
+	if l.gate.exclusive() != nil { // Another operation has locked all keys (all_keys_lock.go).
 		return false, nil
 	}
 	ahead := false

@@ -7,6 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
+// This file wires up the components (parts) of a Group, which is this node's replica of a shard.
+// Each part gets only the dependencies that it needs; doc.go explains why.
+
 // A proposer adds entries to a shard's log. Group implements it for the parts that write entries.
 type proposer interface {
 	// Serving returns the term in which this replica is the serving primary, or 0.

@@ -19,8 +19,9 @@ import (
 const drainTimeout = 5 * time.Second
 
 // queue holds the batches that wait for their entry. Those beyond maxBytes wait in the overflow,
-// where urgent and small requests can overtake them. The overflow needs no limit of its own: each
-// request blocks its caller, and refers to memory that the client's node has already admitted.
+// where small requests can overtake them, as can those that must never wait (request.always), such
+// as the release of a key lock. The overflow needs no limit of its own: each request blocks its
+// caller, and refers to memory that the client's node has already admitted.
 type queue struct {
 	mu       sync.Mutex
 	waiting  []*request
@@ -31,7 +32,7 @@ type queue struct {
 	urgent   func() bool // reports whether an entry is needed now, even without requests
 	wake     chan struct{}
 	timer    *time.Timer
-	requests sync.Pool // of *request; per queue, because a channel belongs to one simulation
+	requests sync.Pool // of *request; not global, as channels cannot leave a synctest bubble
 
 	overflow  []*request  // in order of arrival
 	overtaken int64       // bytes that have overtaken the first of them

@@ -8,10 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// This file reduces the heartbeats of quiescent ("calm") groups. On a leader, the library sends
-// each member a heartbeat every 30 to 60 ms, and the commit index about half as often. On a node
-// with many idle groups, these messages would be most of the load. An idle group needs far fewer,
-// because a follower probes its leader when a heartbeat is overdue (silence.go).
+// This file reduces the heartbeats of quiescent ("calm") groups. On a leader, the Raft library
+// sends each member a heartbeat every 30 to 60 ms, and the commit index about half as often. On a
+// node with many idle groups, these messages would be most of the load. An idle group needs far
+// fewer, because a follower probes its leader when a heartbeat is overdue (silence.go).
 //
 // A group becomes quiescent when no entry has been written for calmAfter, and all members respond
 // and have the whole log. The leader's failure detector then triggers the heartbeats, at the same
@@ -110,8 +110,10 @@ func (t *raftTimers) quiesce(pause time.Duration) {
 	t.change(func(c *raft.Config) {
 		if t.known == t.self {
 			t.calm.on.Store(true)
-			// The library sends its own heartbeat after a tenth of HeartbeatTimeout, so the failure
-			// detector's comes first. It retries an unreachable member after half of that timeout.
+			// The library sends its own heartbeat after a tenth of HeartbeatTimeout, so with 15
+			// pauses, the failure detector's comes first. But the library also retries an
+			// unreachable member only after half of that timeout. If there is one, a shorter
+			// timeout lets it notice that member's return soon.
 			c.HeartbeatTimeout, c.CommitTimeout = 15*pause, calmCommitTimeout
 			if t.calm.away.Load() != nil {
 				c.HeartbeatTimeout = 4 * pause

@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/internal/raftaccess"
 )
 
-// The library ties together how long a leader may be silent and how long an election may take: it
-// requires lease timeout <= heartbeat timeout <= election timeout. Quorate tolerates many seconds
-// of silence, because a busy machine has not failed, but elects in a fraction of a second. The
-// library's timers therefore run only while no leader is known. Otherwise the failure detector
+// The Raft library ties together how long a leader may be silent and how long an election may take:
+// it requires lease timeout <= heartbeat timeout <= election timeout. Quorate tolerates many
+// seconds of silence, because a busy machine has not failed, but elects in a fraction of a second.
+// The library's timers therefore run only while no leader is known. Otherwise the failure detector
 // decides.
 //
 // With long timeouts throughout, every split vote, cluster start and failed transfer would take as
@@ -36,7 +36,7 @@ type raftTimers struct {
 	self     raft.ServerID
 	election time.Duration
 	commit   time.Duration // delay until members learn the commit index without a new entry
-	calm     calm
+	calm     calm          // see quiescence.go
 
 	led    atomic.Uint64 // last term in which a leader was known
 	leader atomic.Bool   // a leader is known

@@ -38,7 +38,7 @@ func (g *Group) Mark() (m Mark, err error) { return g.MarkFor(0) }
 
 // MarkFor is like Mark for a follower that is in FetchMark. The result is valid only there.
 func (g *Group) MarkFor(view View) (m Mark, err error) {
-	g.awaitReadable(nil)
+	g.awaitReadable(nil) // Reads at followers also wait for the lock on all keys.
 	m.Term = g.Serving()
 	if err := g.confirmFor(view); err != nil && !planted.On(planted.MarkWithoutProof) {
 		return m, err

@@ -31,7 +31,9 @@ func (g *Group) noteRegion(m *fsm.Machine) {
 		return
 	}
 	if g.Region.state.Store(now); now.IsCopy() && !before.IsCopy() || now.Merges() && (!before.Merges() || !reflect.DeepEqual(before.Homes, now.Homes)) {
-		g.Blocked.waiters.Drop(fsm.Deposed) // they are retried in the primary region
+		// This region may no longer write the keys of its blocked clients. Release them, so that
+		// they are retried in the primary region.
+		g.Blocked.waiters.Drop(fsm.Deposed)
 	}
 }
 

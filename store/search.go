@@ -226,7 +226,9 @@ func (s *Search) Building() bool {
 func (s *Search) applied(m *fsm.Machine) {
 	if indexes := m.Search(); indexes.Exhausted == nil {
 		indexes.Freed, indexes.Exhausted = s.freed, func() bool {
-			s.account(m) // The links of new vectors are counted before they are resident.
+			// Report the shard's size first. It includes the links of new vectors, which the
+			// process has not allocated yet.
+			s.account(m)
 			return headroom.Exhausted()
 		}
 	}

@@ -19,8 +19,8 @@ type shardState struct {
 	commitTimes commitTimes
 	applyTime   atomic.Int64 // How long the last entry took to apply, in nanoseconds.
 	ample       atomic.Bool  // a recent result of headroom.Ample
-	purgeStep   stepSize
-	awaitedAt   int64 // The size of the shard at the last wait in awaitNeighbors.
+	purgeStep   stepSize     // see Pacer.Keys
+	awaitedAt   int64        // The size of the shard at the last wait in awaitNeighbors.
 
 	// Fixed after construction.
 	machineOptions fsm.Options
@@ -70,7 +70,8 @@ func (s *shardState) update(f func(*fsm.Machine)) {
 }
 
 // now returns the wall clock in Unix ms, but never less than a time that a read has seen. It stands
-// still under the lock on all keys, so that nothing expires between the steps of the holder.
+// still while an operation such as DBSIZE has locked all keys exclusively (all_keys_lock.go), so
+// that nothing expires between the steps of that operation.
 func (s *shardState) now() int64 {
 	if c := s.gate.exclusive(); c != nil && c.frozen.Load() {
 		return s.readTime.Load()
@@ -93,7 +94,8 @@ func microsWithin(ms int64) int64 {
 	return min(max(time.Now().UnixMicro(), ms*1000), ms*1000+999)
 }
 
-// paused reports whether expiry and eviction must not delete keys.
+// paused reports whether expiry and eviction must not delete keys: the shard replicates an external
+// server or a primary region, is loading a restore, or is under CLIENT PAUSE.
 func (s *shardState) paused() bool {
 	return s.following.Load() != nil || s.restoring.Load() || s.region.Now().IsCopy() || s.clientsPaused != nil && s.clientsPaused()
 }

@@ -9,8 +9,9 @@ import (
 // needs no memory for overwritten values. Snapshots normally run concurrently with writes. The
 // pause is used only if the previous attempt ran out of memory.
 //
-// Between beginning a snapshot and writing it, the library asks its main loop for the configuration.
-// That loop may itself be waiting for entries to be applied, so this first wait has a timeout.
+// Between beginning a snapshot and writing it, the Raft library asks its main loop for the
+// configuration. That loop may itself be waiting for entries to be applied, so this first wait has
+// a timeout.
 type applyPause struct {
 	mu       sync.Mutex
 	starting chan struct{} // Closed once mu is held. Owned by the state machine's goroutine.

@@ -17,7 +17,8 @@ const staggeredBytes = 32 << 20
 // hurryAt, it also stops giving way to clients.
 const forceAt, hurryAt = 1.5, 2
 
-// behind reports whether the log has reached that multiple of its size, or must be shortened for other reasons.
+// behind reports whether the log exceeds the given multiple of the size at which a snapshot is
+// usually due, or must be shortened for lack of disk space.
 func (sn *Snapshots) behind(multiple float64) bool {
 	usual := max(busyLogs*sn.threshold, sn.estimate.size.Load())
 	return sn.crammed() || float64(sn.logBytes.Load()) > multiple*float64(usual)
@@ -58,6 +59,8 @@ func (sn *Snapshots) stagger(requested bool) (end func(), ok bool) {
 	if sn.dueSince.IsZero() {
 		sn.dueSince = time.Now()
 	}
+	// Do not wait for a turn if the snapshot was requested, the log is too long, a restart would
+	// need too much memory to replay it, the wait has timed out, or disk space is low.
 	force := requested || sn.behind(forceAt) || sn.state.sizes.excessive() || time.Since(sn.dueSince) > longestStagger(sn.estimate.next()) ||
 		sn.disk != nil && sn.disk.LogRoom() < busyLogs*sn.threshold
 	if end, ok = sn.turn(force); ok {

@@ -36,8 +36,8 @@ type restorer struct {
 // abandonedAfter is how long staged data is kept without a request from its client.
 const abandonedAfter = time.Minute
 
-// minStagingMargin is the room for the log that a restore leaves to clients. A large one leaves more,
-// because the log grows by whole files.
+// minStagingMargin is the disk space that a restore leaves free for the log entries of clients. A
+// large restore leaves up to maxStagingMargin, because the log grows by whole files.
 const minStagingMargin, maxStagingMargin = 8 << 20, 48 << 20
 
 // StagingRoom returns how many more bytes a restore may write, given the bytes already staged.
@@ -87,7 +87,7 @@ func (r *restorer) note(m *fsm.Machine) {
 	size, pending := s.Size()
 	r.snapshots.staged.Store(size)
 	if r.state.restoring.Swap(s.Loading()) != s.Loading() {
-		r.snapshots.generation.Add(1)
+		r.snapshots.generation.Add(1) // This aborts a snapshot in progress.
 		if s.Loading() {
 			r.log.Info("a restore has replaced the shard's data: loading it", "bytes", pending)
 		} else {
@@ -95,7 +95,7 @@ func (r *restorer) note(m *fsm.Machine) {
 		}
 	}
 	if r.current.Store(s.Current()); s.Current() == 0 {
-		wakeUp(r.snapshots.want) // The last one may contain the spool, or the old data.
+		wakeUp(r.snapshots.want) // The last snapshot may contain the spool, or the old data.
 	}
 	wakeUp(r.wake)
 }
@@ -116,7 +116,7 @@ func (r *restorer) run(stopped <-chan struct{}) {
 		var err error
 		switch {
 		case id == 0 || r.primary.Serving() == 0:
-			r.wanted.Store(true)
+			r.wanted.Store(true) // Restart the timeout for the next restore or primary.
 		case loading:
 			_, err = r.always(fsm.LoadStage(id).Op())
 		case r.wanted.Swap(false):

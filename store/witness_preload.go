@@ -88,7 +88,7 @@ func (g *Group) adopt(p *preloaded) error {
 		return nil
 	}
 	if g.install(p.machine); len(all) > 0 {
-		g.begun = p.machine
+		g.begun = p.machine // Group.restore then skips the snapshot.
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 // This file compacts the log of a witness, a voter that stores the log but, unlike a data node,
 // does not apply it. Log compaction needs a snapshot, but a witness has no state from which to take
 // one. When its log reaches the size at which a data node would take a snapshot, it fetches the
-// newest one from a data node, stores it, and deletes the entries that it covers. As with the
+// newest one from a data node, stores it, and deletes the entries that it covers. As with the Raft
 // library's own snapshots, this runs outside Raft's main loop, so a large file does not block that
 // loop.
 //
