@@ -36,7 +36,8 @@ type Shards interface {
 	Run(*fsm.Unit) error
 	// RunFlushing is Run for a script that changes all keys. It requires a pause.
 	RunFlushing(*fsm.Unit) error
-	// MayFlush reports whether RunFlushing can help. askedKeys means that op has answers from Ask.
+	// MayFlush reports whether op may be retried with RunFlushing. askedKeys means that op already
+	// carries answers from Ask, which a flush makes obsolete.
 	MayFlush(op *fsm.Op, askedKeys bool) bool
 	// AwaitMap waits briefly for a newer slot map than that of the last attempt, and reports whether
 	// there is one.
@@ -52,7 +53,8 @@ type Shards interface {
 	Pause() error
 	// Paused reports whether they are.
 	Paused() bool
-	// LostPause reports whether an error means that the pause has ended early. It then ends what is left.
+	// LostPause reports whether an error means that the pause has ended early, so that the
+	// operation has not run. It then releases the shards that are still paused.
 	LostPause(error) bool
 	// Pin returns operations that fix the time and the random numbers. It requires a pause.
 	Pin() ([]fsm.Op, error)
@@ -109,7 +111,8 @@ func Withdraw(u *fsm.Unit, mark, i int) []byte {
 	}
 	replies, errors := bytes.Clone(w.Buf[mark:]), w.Errors
 	for j, reply := range resp.Split(replies) {
-		if reply[0] == '-' && i+j < len(u.Ops) && u.Ops[i+j].Raw == nil { // Known replies are not counted.
+		// A reply that was known in advance (Op.Raw) was not added to the count of errors.
+		if reply[0] == '-' && i+j < len(u.Ops) && u.Ops[i+j].Raw == nil {
 			errors--
 		}
 	}

@@ -21,13 +21,14 @@ import (
 //     same keys. A script that asks which keys exist starts here, to get the answer of one instant.
 
 const (
-	maxFreeTurns   = 30 // Attempts beside other clients.
-	maxPausedTurns = 20
+	maxFreeTurns   = 30 // Attempts before the shards are paused (stages 1 and 2).
+	maxPausedTurns = 20 // Attempts during the pause (stage 3).
 
 	dryRunEvery = 3       // Attempts.
 	firstBudget = 4 << 20 // Bytes.
 
-	maxQueryTurns = 100      // Queries can depend on earlier answers.
+	// A query is a script's call of PUBSUB or COMMAND, which the client's node answers.
+	maxQueryTurns = 100      // Attempts. Queries can depend on earlier answers.
 	maxQueryBytes = 16 << 20 // Of all answers for one operation.
 )
 
@@ -43,9 +44,13 @@ const (
 		"change with each run (TIME, random values); nothing was executed"
 )
 
+// addKeys prepares the next attempt of a script that has requested keys, or has asked which keys
+// exist (w.Questions).
 func (t *task) addKeys(w *fsm.Wants) error {
 	if t.shards == nil {
-		// As a transaction, the script of a read-only client would be able to write.
+		// The operation was sent to a fixed shard or region. It continues as a cross-shard
+		// transaction if the caller offers that, unless that would let a read-only client's script
+		// write.
 		if t.run, t.across = t.across, nil; t.run == nil || t.batch.ReadOnly && t.op.Writes() {
 			return errOutOfReach
 		}
@@ -115,8 +120,9 @@ func (t *task) addAnswers(queries []fsm.Query) error {
 	return nil
 }
 
-// AddKeys adds keys to Op.Also, each once. An operation that may write needs all of them for writing,
-// because it has so far run as if they did not exist.
+// AddKeys adds keys to the operation's undeclared keys (Op.Also), each once. An operation that may
+// write needs all of them for writing: it has so far run as if they did not exist, so its real use
+// of them is unknown.
 func AddKeys(op *fsm.Op, keys []fsm.NeededKey) {
 	type name struct {
 		db  int

@@ -28,10 +28,11 @@
 // # Invariants
 //
 //   - An operation runs again only if its result says that it has had no effect. Its reply is never
-//     examined, and an error from a shard is final.
+//     examined. An error from a shard is final, unless it only means that the pause of all shards
+//     has ended before the operation ran.
 //   - Each attempt has its own replies and its own waiter. It inherits only the keys and answers that
 //     earlier ones have requested.
-//   - Operations are completed in order. The batch ends after the first, unless a later one has taken
-//     effect already.
+//   - Operations are completed in order. The batch ends after the first retried operation, and the
+//     session sends the rest again, unless one of them has taken effect already.
 //   - Every reason has a bound. Waiting is charged to the batch's retry.Budget, and attempts are counted.
 package dispatch

@@ -87,10 +87,12 @@ func (t *task) prepare() Verdict {
 		if t.shards == nil {
 			break
 		}
+		// If the slot map has changed, a migration is advancing, and the last attempt is not
+		// charged to the budget. Otherwise it is, so that a stuck migration ends the retries.
 		if t.shards.AwaitMap() {
 			return Failed(nil).After(t.took)
 		}
-		return Failed(nil) // Unlike a wait for a lock, a wait for a stuck migration uses the budget.
+		return Failed(nil)
 	case fsm.NeedsScript:
 		if t.shards != nil && t.shards.ShareScripts(t.op) {
 			return Advanced()
@@ -98,7 +100,8 @@ func (t *task) prepare() Verdict {
 	case fsm.NeedsKeys:
 		return t.supplied(t.addKeys(result.Wants))
 	case fsm.NeedsAnswers:
-		if t.batch.AnswerQuery != nil { // Otherwise the client is in another region, which answers.
+		// AnswerQuery is nil if the client is in another region. Its node there does the retry.
+		if t.batch.AnswerQuery != nil {
 			return t.supplied(t.addAnswers(result.Wants.Queries()))
 		}
 	case fsm.NeedsAllShards:
