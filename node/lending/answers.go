@@ -60,6 +60,8 @@ func (l *Coordinator) planQuestions(u *fsm.Unit, parts []part) *questions {
 			if n, there := needed[name(k.DB, k.Key)]; there {
 				k.NoValue, k.Touches = n.NoValue, n.Touches
 			} else {
+				// Only commands that the shard answers use this key, and they record the access
+				// themselves. The key is still watched, but its value is not sent.
 				k.NoValue, k.Touches, k.Counted = true, false, true
 			}
 		}
@@ -119,7 +121,8 @@ func appendAnswers(dst []byte, answers [][]byte) []byte {
 	return dst
 }
 
-// answers decodes n replies, which must end the message.
+// answers decodes n replies, which must end the message. A malformed message yields the retryable
+// store.ErrNotLeader, because a read is safe to repeat.
 func (r *reader) answers(n int) (answers [][]byte, err error) {
 	for range n {
 		answers = append(answers, r.Bytes())

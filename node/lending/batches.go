@@ -55,11 +55,12 @@ type batch struct {
 	claimed      []string
 	keys, bytes  int
 	began        time.Time
-	contendedFor int // if positive, contention is expected; counts down with each successor
+	contendedFor int // batches that still expect a refusal; see contendedBatches
 }
 
-// contendedBatches is the number of batches for which a refusal is remembered. After that, all
-// participants are asked at once again.
+// contendedBatches is the number of successive batches on the same keys that remember a refusal,
+// which means that another node's transaction was using those keys. They wait for their locks at
+// the lowest shard first (see lockOrder). After that, all participants are asked at once again.
 const contendedBatches = 16
 
 // A member is a transaction that is in a batch, or waiting for one.
@@ -69,8 +70,8 @@ type member struct {
 	parts        []part
 	names        [][]string // per part; cached by keyNames
 	coordinating coordinatingShard
-	avoids       avoidance
-	alone        bool
+	avoids       avoidance // how it avoids transferring large values; see large.go
+	alone        bool      // it cannot share a batch
 	bytes        int
 	number       uint64 // order of arrival
 	arrived      time.Time
@@ -90,6 +91,8 @@ func (l *Coordinator) newMember(s *operation, parts []part, by *slots.Map) *memb
 	if !s.lockInOrder && by.Level.Has(rules.LendsAtOnce) { // oneByOne needs the highest shard.
 		m.coordinating, m.avoids = l.large.chooseShard(parts)
 	}
+	// A shared entry cannot carry what applies to one member only, such as a watch, a read-only
+	// client, or the lock on all keys (Held). Lower feature levels have no shared entries.
 	m.alone = s.alone || s.lockInOrder || s.Ops[0].Watch != nil || s.Ops[0].Bundles() || s.ReadOnly || s.Held != 0 || s.Tracked() || !by.Level.Has(rules.LendsAtOnce)
 	for i := range s.Ops[0].Tx {
 		m.bytes += bytesOf(s.Ops[0].Tx[i].Args)
@@ -176,7 +179,7 @@ func (c *batcher) canClaim(b *batch, m *member, names []string) bool {
 }
 
 // begin starts a batch with m and the waiting members that can join it. It returns false if m's
-// keys are not free.
+// keys are not free. refused is the batch's contendedFor.
 func (c *batcher) begin(m *member, refused int) bool {
 	b := &batch{coordinating: m.coordinating, began: time.Now(), contendedFor: refused}
 	names := m.keysToClaim(m.coordinating)
@@ -339,7 +342,7 @@ func keysOfAll(units []*fsm.Unit) []fsm.NeededKey {
 	return all
 }
 
-// unitsOf returns the members' units in order. A pipeline contributes several.
+// unitsOf returns the members' transactions in order. A pipeline contributes one for each script.
 func unitsOf(members []*member) []*fsm.Unit {
 	units := make([]*fsm.Unit, 0, len(members))
 	for _, m := range members {

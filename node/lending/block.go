@@ -91,7 +91,7 @@ func (l *Coordinator) wouldWait(s *operation) (what *fsm.Blocked, err error) {
 	failed := 0
 	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
 		if failed++; failed > maxBlockedLooks {
-			what = nil
+			what = nil // Run it as a transaction, which queues for the locks.
 			return 0, nil
 		}
 		parts, err := l.partsOf(s)
@@ -112,7 +112,8 @@ func (l *Coordinator) wouldWait(s *operation) (what *fsm.Blocked, err error) {
 			return 0, err
 		}
 		same, err := l.unchanged(looks)
-		if err == nil && !same && failed < maxLooks { // A busy stream would never be unchanged.
+		// Accept changed keys after maxLooks attempts, because a busy stream is never unchanged.
+		if err == nil && !same && failed < maxLooks {
 			err = errRetry
 		}
 		return 0, err
@@ -125,6 +126,8 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
 		wake: make(chan struct{}, 1), turn: make(chan string, 1), endRequest: make(chan fsm.End, 1)}
 	what.Op.Before = w.Before
 	b.place = what.Place(time.Now().UnixMilli(), w.Client)
+	// If the shards queue the waiters, several of this node's may be active at once. Otherwise only
+	// the first is, to preserve their order.
 	together := 1
 	if b.place != nil {
 		b.place.Turn = func(key string) {
@@ -226,8 +229,8 @@ func (b *blocked) await() (reply []byte, e fsm.End, err error) {
 	return reply, e, err
 }
 
-// watch is one round of await: it reads the keys and, if necessary, waits for a notification. If
-// nothing is true, another round must follow.
+// watch is one round of await: it reads the keys and, if necessary, waits for a notification. The
+// first result is true if another round must follow. The other results are those of await.
 func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 	select { // Discard notifications from earlier looks.
 	case <-b.wake:
@@ -267,6 +270,8 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 		for _, k := range looks {
 			k.values = nil // The wait needs only the watches.
 		}
+		// again is nil if the command could be served now. It then runs at once, unless it has a
+		// place in the shards' queues and must wait for its turn. gone is an error reply.
 		if err != nil || gone != nil || again == nil && b.place == nil {
 			return false, gone, fsm.Waiting, err
 		}

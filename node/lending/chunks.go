@@ -17,7 +17,8 @@ import (
 
 const pieceBytes = shardrpc.PieceBytes
 
-// seal frames a response. If it is large, seal keeps it for fetching and returns its first chunk.
+// seal frames a response: answerWhole, and then the response. If it is large, seal keeps it for
+// fetching, and returns answerChunked, the message number, the total size and the first chunk.
 func (l *Coordinator) seal(to string, answer []byte) ([]byte, error) {
 	if len(answer) <= knob.TransferPiece.Of(pieceBytes) {
 		return append([]byte{answerWhole}, answer...), nil

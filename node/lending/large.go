@@ -16,6 +16,10 @@ import (
 // Instead, a participant with large values reports their size and locks nothing. The transaction
 // then restarts with that shard coordinating. This node caches the size, so that later transactions
 // on the key go there directly.
+//
+// A large value can also remain in its participant in two ways (fsm/lending_plan.go). If the
+// commands reach only some elements, such as the end of a list (Extents), the participant sends an
+// excerpt. If it can run the commands on the key by itself (MayStay), they are delegated to it.
 
 const (
 	largeBytes   = fsm.LargeValue // larger values should not be transferred
@@ -34,13 +38,13 @@ type largeValues struct {
 type largeValue struct {
 	bytes       int
 	until       time.Time
-	transferred bool // its shard could have kept it, and did not
+	transferred bool // its shard was allowed to keep it or send an excerpt, and did neither
 }
 
 // coordinatingShard is the shard chosen to run a transaction.
 type coordinatingShard struct {
 	group uint32
-	bytes int // size of the values for which it was chosen; 0 if chosen as the highest shard
+	bytes int // size of the large values that determined the choice, or 0 if none did
 }
 
 // or chooses between the shards of two transactions in a batch. It prefers the larger values, and
@@ -74,8 +78,10 @@ func (v *largeValues) remember(k *fsm.NeededKey, bytes int) {
 // avoidance is how a transaction avoids the transfer of large values.
 type avoidance struct{ excerpts, delegation bool }
 
-// chooseShard chooses a transaction's coordinating shard from the cached sizes. If large values can
-// stay in several shards, it chooses the highest shard, where a transaction may wait for locks.
+// chooseShard chooses a transaction's coordinating shard from the cached sizes. It prefers the
+// shard with the largest value that would have to be transferred, and then the only shard whose
+// large values could stay by delegation. Otherwise it chooses the highest shard, because only there
+// may a transaction wait for other nodes' locks without risking a deadlock.
 func (v *largeValues) chooseShard(parts []part) (h coordinatingShard, by avoidance) {
 	h.group = parts[len(parts)-1].group
 	v.mu.Lock()
@@ -109,7 +115,7 @@ func (v *largeValues) chooseShard(parts []part) (h coordinatingShard, by avoidan
 		return staying[0], by
 	}
 	if by.delegation {
-		h.bytes = max(h.bytes, v.threshold)
+		h.bytes = max(h.bytes, v.threshold) // With 0, lockAndRun would rule out delegation.
 	}
 	return h, by
 }
@@ -129,8 +135,9 @@ func (v *largeValues) learn(lo *fsm.Loan, asked []fsm.NeededKey) {
 	}
 }
 
-// transferAll returns keys without MayStay. A participant with large values then asks to
-// coordinate, which saves the client the wait for the write-back.
+// transferAll returns a copy of keys that rules out delegation. A participant with large values
+// then reports their size, and coordinates the next attempt. That is faster for the client, which
+// gets the replies of delegated commands only after the results are written back.
 func transferAll(keys []fsm.NeededKey) []fsm.NeededKey {
 	keys = slices.Clone(keys)
 	for i := range keys {

@@ -118,7 +118,8 @@ type Coordinator struct {
 	values        atomic.Int64 // bytes of transferred values held for running transactions
 
 	// Budgets for the values that are copied for this node's reads, and for those of other nodes.
-	// They are separate, because a read holds its share while it waits for another node.
+	// They are separate, because a read keeps its memory while it waits for another node. With one
+	// budget, two nodes could wait for each other.
 	ownReads, servedReads *budget.Budget
 
 	mu           sync.Mutex              // guards the fields below; no other lock is taken under it, except later.mu
@@ -171,7 +172,9 @@ func (l *Coordinator) run(s *operation) error {
 			return err
 		}
 	}
-	if s.Ops[0].Movable() && s.Held == 0 { // Optimistic reads fail under the lock on all keys.
+	// Movable operations only read values. One that holds the lock on all keys (Held) takes key
+	// locks instead, because shards fail every optimistic read while that lock is held.
+	if s.Ops[0].Movable() && s.Held == 0 {
 		if done, err := l.read(s); done {
 			return err
 		}

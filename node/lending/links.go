@@ -16,8 +16,9 @@ import (
 // maxLinkBytes limits the names in one entry of knownLinks.
 const maxLinkBytes = 4 << 10
 
-// knownLinks holds the links that participants have reported, which saves later transactions a retry.
-// An outdated entry only locks too many keys or too few. It is safe for concurrent use.
+// knownLinks holds the links that participants have reported, which saves later transactions a
+// retry. An outdated entry is harmless: extra keys are locked needlessly, and missing ones are
+// reported again. It is safe for concurrent use.
 type knownLinks struct {
 	mu    sync.Mutex
 	of    map[string][]fsm.NeededKey
@@ -39,7 +40,8 @@ func (c *knownLinks) remember(name string, to []fsm.NeededKey) {
 	}
 }
 
-// foresee returns the known links of those keys that may stay in their shards.
+// foresee returns the known links of the keys whose values may stay in their shards (MayStay). The
+// coordinating shard does not see those values, so it could not find their links.
 func (c *knownLinks) foresee(parts []part) (linked []fsm.NeededKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

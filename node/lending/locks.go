@@ -113,13 +113,17 @@ func (l *Coordinator) lockAll(tx fsm.Across, lenders []part, to coordinatingShar
 	return append(loans, others...), waited + took, err
 }
 
-// lockConcurrently is like lockAll, and asks all participants at the same time.
+// lockConcurrently is like lockAll, and asks all participants at the same time. It returns
+// errRefused if one declined to wait, and errRetry if one has values that are too large to
+// transfer. Any other error takes precedence.
 func (l *Coordinator) lockConcurrently(tx fsm.Across, lenders []part, on lockOptions) (loans []fsm.Loan, waited time.Duration, err error) {
 	begun := time.Now()
 	said := make([]lockResult, len(lenders))
 	shardrpc.Each(len(lenders), func(i int) {
+		// ErrLent means either that the participant declined to wait, or that a wait for a stuck
+		// lock timed out. The latter takes at least retryLimit, which tells the two apart.
 		if said[i] = l.lock(tx, &lenders[i], on); errors.Is(said[i].err, store.ErrLent) && time.Since(begun) < retryLimit {
-			said[i].declined = true // A stuck lock is reported only after that time.
+			said[i].declined = true
 		}
 	})
 	took := time.Since(begun)
@@ -208,7 +212,8 @@ func (l *Coordinator) watchHeld(node string, p *WatchedPart) (*fsm.Watch, error)
 	return nil, store.ErrWatched
 }
 
-// lockRemote locks keys in a shard whose primary is on another node.
+// lockRemote locks keys in a shard whose primary is on another node. serve.go describes the request
+// and its flags.
 func (l *Coordinator) lockRemote(to *slots.Node, tx fsm.Across, p *part, on lockOptions) lockResult {
 	of, a := lockID{tx.ID, p.group}, &pendingLock{to.ID, make(chan lockResult, 1)}
 	l.mu.Lock()
@@ -327,7 +332,7 @@ func (l *Coordinator) serveLend(_ context.Context, from string, r *reader) ([]by
 		watched = &WatchedPart{Number: r.Number()}
 	}
 	if flags&2 != 0 {
-		on.maxBytes = int(r.Number()&(1<<62-1)) | 1 // Zero would allow waiting.
+		on.maxBytes = int(r.Number()&(1<<62-1)) | 1 // Never 0, which would mean "wait".
 	}
 	keys := r.keys()
 	if len(r.Rest) > 0 { // rules.LendsToClients

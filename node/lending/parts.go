@@ -20,7 +20,7 @@ import (
 // because a shard had no primary, a slot was migrating, or a command such as FLUSHALL had locked
 // all keys. Slots can move between attempts, so a division is valid for only one slot map.
 
-// A part is a transaction's share of one shard: the keys that it uses and watches there.
+// A part holds the keys that a transaction uses and watches in one shard.
 type part struct {
 	group uint32
 	keys  []fsm.NeededKey
@@ -41,8 +41,8 @@ type operation struct {
 
 	pipeline *fsm.Pipeline // if set, Unit is the first of its units
 
-	alone       bool // do not batch it: its last batch failed because of an unknown member
-	lockInOrder bool // use oneByOne, and run in the highest shard
+	alone       bool // do not batch it: its last batch failed, perhaps due to another member
+	lockInOrder bool // lock the shards one by one, and run in the highest; see lockOrder
 }
 
 // A partition caches the result of divide for one slot map.
@@ -77,6 +77,8 @@ func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part,
 	without, touches := m.Level.Has(rules.LendsWithoutValues), m.Level.Has(rules.KeepsForm)
 	var parts []part
 	for _, k := range keys {
+		// The key is in the hidden metadata database, where ONCE stores replies. Lower feature
+		// levels cannot transfer such keys.
 		if k.DB >= fsm.MostDatabases && !m.Level.Has(rules.OnceAcross) {
 			continue
 		}

@@ -40,8 +40,8 @@ func (s *operation) units() []*fsm.Unit {
 	return []*fsm.Unit{s.Unit}
 }
 
-// trim leaves those scripts to a later round that should not run with the first one. Large values
-// stay in their shard, so a round ends before a script that has them in another one.
+// trim shortens a round to the scripts that should run together with its first one. A round runs in
+// the shard that has its large values, so it ends before a script for which that shard differs.
 func (l *Coordinator) trim(s *operation) {
 	if !s.pipelined() {
 		return
@@ -72,7 +72,10 @@ func (l *Coordinator) shardOfLarge(u *fsm.Unit) uint32 {
 	return 0
 }
 
-// waitersBefore returns fsm.Across.WaitersBefore for one shard of the members' transaction.
+// waitersBefore returns fsm.Across.WaitersBefore for one shard of the members' transaction. A
+// pipeline yields to the clients that blocked on its keys, as with BLPOP, before its first entry in
+// that shard's log. The result is the index of that entry, math.MaxUint64 if there is none yet, or
+// 0 if no member is a pipeline.
 func waitersBefore(members []*member, shard uint32) (index uint64) {
 	for _, m := range members {
 		if m.s.pipelined() {

@@ -258,7 +258,8 @@ func (l *Coordinator) read(s *operation) (done bool, err error) {
 	return done || err != nil, err
 }
 
-// asCounted returns a copy of parts for which the shards count no hits and misses.
+// asCounted returns a copy of parts for which the shards count no keyspace hits and misses, because
+// an earlier attempt has counted them.
 func asCounted(parts []part) []part {
 	parts = slices.Clone(parts)
 	for i := range parts {
@@ -272,6 +273,8 @@ func asCounted(parts []part) []part {
 	return parts
 }
 
+// readOnce makes one optimistic attempt: it reads the values, runs the operation on them at this
+// node, and validates them. Unless done is true, it leaves no reply in u.
 func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error) {
 	q := l.planQuestions(u, parts)
 	if q != nil {
@@ -314,7 +317,9 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 		u.Rewind(mark)
 		return false, err
 	}
-	if u.Missing == 0 { // A measured read runs again.
+	// report sends the read's notifications. If the read has only measured the size of its reply
+	// (Missing), it will run again, and sends them then.
+	if u.Missing == 0 {
 		report()
 	}
 	return true, nil
@@ -377,7 +382,7 @@ const blockedLookLife = 3 * blockedRecheck
 // maxHeld limits the looks that this node holds for other nodes.
 const maxHeld = 1 << 17
 
-// serveLookOnce is one attempt of serveLook.
+// serveLookOnce is one attempt of serveLook. serve.go describes the request and the response.
 func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader) ([]byte, error) {
 	of := lookID{from, r.Number()}
 	how, group, keys := r.Byte(), r.group(), r.keys()

@@ -44,7 +44,7 @@ type recoverer struct {
 }
 
 // recoveryTask identifies a write-back or, if participant is 0, a lock. The zero value stands for
-// vouch.
+// the task that runs vouch.
 type recoveryTask struct {
 	id          string
 	participant uint32
@@ -134,8 +134,8 @@ func (a *recoverer) begin(m recoveryTask, next *time.Duration) bool {
 	return true
 }
 
-// full reports whether maxRecovering is reached. vouch does not count, because it comes first in
-// every scan.
+// full reports whether maxRecovering is reached. The task that runs vouch does not count. It starts
+// first in every scan for old locks, and could otherwise crowd out the tasks that release them.
 func (a *recoverer) full() bool {
 	n := len(a.busy)
 	if a.busy[recoveryTask{}] {
@@ -253,7 +253,8 @@ func (a *recoverer) resolveOldLocks(g Group) bool {
 	return len(loans) > 0
 }
 
-// vouch tells a shard which of its locks have a coordinating shard that answers.
+// vouch tells a shard which of its locks have a coordinating shard that answers. Their transactions
+// are slow rather than stuck, so commands wait longer for those keys before they fail.
 func (l *Coordinator) vouch(g Group, loans []store.OpenLoan) {
 	var locks []uint64
 	answers := map[uint32]error{}
@@ -265,7 +266,8 @@ func (l *Coordinator) vouch(g Group, loans []store.OpenLoan) {
 			locks = append(locks, o.Number)
 		}
 	}
-	if g, ok := g.(*store.Group); ok { // The released interface lacks the method.
+	// Vouch is not in Group, because adding it would change a released interface.
+	if g, ok := g.(*store.Group); ok {
 		g.Vouch(locks)
 	}
 }

@@ -15,9 +15,10 @@ import (
 // on it can be delegated: the write-back then contains them, and only the participant knows their
 // replies.
 //
-// If a participant runs commands with its write-back (fsm/lending_commands.go), the client waits for
-// that. Whichever node is the participant's primary by then sends the replies to the client's node. They
-// are not stored, so they are lost if that primary fails at this moment, as with any other write.
+// This file makes the client wait for such a write-back (fsm/lending_commands.go), and for all
+// write-backs of a transaction that changes all keys, such as FLUSHALL. Whichever node is the
+// participant's primary by then sends the replies to the client's node. They are not stored, so
+// they are lost if that primary fails at this moment, as with any other write.
 
 // completion reports that a participant has applied a write-back.
 type completion struct {
@@ -71,8 +72,10 @@ func (l *Coordinator) runDelegating(r *prepared, units []*fsm.Unit) ([]fsm.Outco
 	if in.delegation != nil {
 		in.delegation.Restore()
 	}
-	l.end(r.tx.ID)            // A participant that misses its write-back may ask for it now.
-	for i, u := range units { // Pipelines are scripts, so each member has one unit.
+	l.end(r.tx.ID) // A participant that misses its write-back may ask for it now.
+	// Only a pipeline of scripts gives a member several units, and a batch with scripts delegates
+	// no commands. So unit i belongs to member i.
+	for i, u := range units {
 		ran := err == nil && outcomes[0] == fsm.TxRan && outcomes[i] == fsm.TxRan && u.Ops[0].Result.Status == fsm.Answered
 		if ran && !l.complete(&in, u, starts[i]) {
 			u.Rewind(marks[i])
@@ -89,7 +92,9 @@ func (l *Coordinator) complete(in *inbox, u *fsm.Unit, from int) bool {
 	if in.delegation != nil && len(u.Reply.Buf) > from && u.Reply.Buf[from] == '*' {
 		shards = in.delegation.Shards(u)
 	}
-	all := u.Ops[0].LocksAllKeys() // The client may go on to save a file, or rely on invalidations.
+	// After a change to all keys, wait for every shard, because the client may go on to save a
+	// file, or rely on invalidations.
+	all := u.Ops[0].LocksAllKeys()
 	for i, lo := range in.loans {
 		if (all || slices.Contains(shards, lo.Group)) && !l.await(in, &in.loans[i]) {
 			return false
@@ -104,7 +109,9 @@ func (l *Coordinator) complete(in *inbox, u *fsm.Unit, from int) bool {
 // longestWriteBack limits the wait for a participant that still has its lock.
 const longestWriteBack = time.Minute
 
-// await reports whether the completion of a lock arrives.
+// await waits for the completion of the participant that granted the lock lo, and reports whether
+// it has arrived. It checks periodically whether the lock still exists. If it does not, or the
+// check fails, the replies may be lost, and it gives up after one more period.
 func (l *Coordinator) await(in *inbox, lo *fsm.Loan) bool {
 	began, pending := time.Now(), true
 	for !in.gaveUp && !slices.Contains(in.heard, lo.Group) {
@@ -118,7 +125,7 @@ func (l *Coordinator) await(in *inbox, lo *fsm.Loan) bool {
 			in.gaveUp = true
 		case <-ctx.Done():
 			if in.gaveUp = !pending || time.Since(began) > longestWriteBack; !in.gaveUp {
-				pending, _ = l.isOpen(lo.Group, in.tx.ID, lo.Number) // After an error, it gets one more period.
+				pending, _ = l.isOpen(lo.Group, in.tx.ID, lo.Number)
 			}
 		}
 		cancel()

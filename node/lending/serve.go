@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A cross-shard transaction locks keys in its participating shards, which send their values (a
+// "loan"). It runs in a coordinating shard, which returns the new values in write-backs that unlock
+// the keys. Reads and blocked commands instead read and watch keys without locking them (a "look").
+
 // These are the RPC services for cross-shard transactions, shown as "request -> response". The
 // client's node calls the shards' primaries, and the primaries call each other. The services
 // require rules.LendsKeys, and own the numbers 210 to 219. wire.go describes the fields.
@@ -107,7 +111,8 @@ func (l *Coordinator) Offer() {
 			return answer, nil
 		})
 	}
-	// Write-backs must keep up with the commits, however many participants a node leads.
+	// Give each participating shard its own limit of concurrent write-backs, so that they keep up
+	// with the commits however many participants a node leads.
 	l.n.Mux().Classify(svcTakeBack, func(req []byte) (group byte) {
 		if len(req) > 1 && req[0] == requestWhole {
 			group = req[1]

@@ -26,6 +26,10 @@ import (
 //  3. That shard's primary writes the results back, which unlocks the keys (recover.go).
 //
 // Every attempt has a new ID, because a shard that has rejected an ID rejects it permanently.
+//
+// Transactions that need the same keys take these steps together, as the members of a batch
+// (batches.go). Unit.Held is non-zero if the transaction holds the lock on all keys, which keeps
+// all other clients out of every shard for commands such as FLUSHALL.
 
 // maxValues limits the bytes of transferred values on this node. A transaction fails with
 // store.ErrOverloaded if the others already hold more. It also caps each budget for reads.
@@ -139,7 +143,7 @@ func (l *Coordinator) attempt(s *operation) (waited time.Duration, err error) {
 
 // lead runs a batch and records each member's result.
 func (l *Coordinator) lead(b *batch) {
-	if b.members[0].s.Held == 0 {
+	if b.members[0].s.Held == 0 { // Never delay a transaction for which all other clients wait.
 		defer l.admit()()
 		b.began = time.Now()
 	}
@@ -221,8 +225,8 @@ func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatin
 		return 0, err
 	}
 	tx := fsm.Across{ID: newID(), Node: l.n.ID(), Home: to.group, Tick: tick, Held: members[0].s.Held}
-	// A larger batch names no client, so that all get invalidations: one may have cached a key that
-	// another changes.
+	// Client exempts the writer from its own invalidations (CLIENT TRACKING NOLOOP). A batch with
+	// several members names no client, because one may have cached a key that another changes.
 	if len(members) == 1 {
 		tx.Client = members[0].s.Client
 	}
@@ -237,6 +241,8 @@ func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatin
 			r.participants = append(r.participants, parts[i])
 		}
 	}
+	// If no large values are known yet, let a participant that has some report them, so that it can
+	// coordinate the next attempt.
 	for i := 0; in == allAtOnce && to.bytes == 0 && i < len(r.participants); i++ {
 		r.participants[i].keys = transferAll(r.participants[i].keys)
 	}
@@ -336,6 +342,8 @@ func (l *Coordinator) commit(r *prepared) error {
 	for i, u := range units {
 		marks[i] = u.Mark()
 	}
+	// An operation that may use undeclared keys could write a key that is locked only for reading,
+	// or read one whose value was not sent. The modes let the coordinating shard detect that.
 	undeclared := func(u *fsm.Unit) bool { return u.Ops[0].Reaches() || u.WritesLinks() }
 	if l.n.Map().Level.Has(rules.KeyModes) && slices.ContainsFunc(units, undeclared) {
 		for i := range r.loans {
@@ -359,7 +367,8 @@ func (l *Coordinator) commit(r *prepared) error {
 		l.resolveLocks(r.tx, r.participants)
 	}
 	for i := range r.loans {
-		// Deliver the invalidations for the locked keys. After an error, all keys count as changed.
+		// Deliver the CLIENT TRACKING invalidations for the locked keys. If that fails, all keys
+		// count as changed.
 		_ = l.n.Subscribe(r.loans[i].Group)
 	}
 	for _, m := range r.members {

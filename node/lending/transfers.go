@@ -15,8 +15,8 @@ import (
 // application can prevent that, with a hash tag, so this file counts such transfers and names their
 // keys in the slow log.
 //
-// Sending a script's calls to the data instead would stop the coordinating shard's log for a round trip
-// per call, or run the script again after each one.
+// The alternative is to send each call of a script to the shard that has its key. That would stop
+// the coordinating shard's log for a round trip per call, or run the script again after each one.
 
 // mostReported limits the keys in one report.
 const mostReported = 8

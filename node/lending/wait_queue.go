@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// waitQueues orders this node's clients that are blocked on the same keys. Only the first few in
-// each queue are active, which means that they contact the shards. Otherwise one pushed element
-// would wake a thousand clients, and each shard would repeatedly scan all their transactions. It is
-// safe for concurrent use.
+// waitQueues orders this node's clients that are blocked on the same keys of several shards, as
+// with BLPOP (block.go). Only the first few in each queue are active, which means that they contact
+// the shards. Otherwise one pushed element would wake a thousand clients, and each shard would
+// repeatedly scan all their transactions. It is safe for concurrent use.
 type waitQueues struct {
 	mu sync.Mutex
 	of map[string]*waitQueue

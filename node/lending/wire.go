@@ -70,6 +70,9 @@ func appendTx(dst []byte, tx fsm.Across) []byte {
 // shard avoid sending a large value: MayStay means that it could run the key's commands itself,
 // Tied that one of them has several keys, and Links that they may use keys which the value names.
 // Extents bound the elements that they can reach, such as the ends of a list.
+//
+// The flags are, from the lowest bit: Writes, NoValue, Touches, Counted, MayStay, whether extents
+// follow, Tied and Links.
 func appendKeys(dst []byte, keys []fsm.NeededKey) []byte {
 	dst = appendNumber(dst, uint64(len(keys)))
 	for i := range keys {
@@ -82,6 +85,8 @@ func appendKeys(dst []byte, keys []fsm.NeededKey) []byte {
 	return dst
 }
 
+// appendExtents encodes a count and, for each fsm.Extent: u8 Kind, u8 Grouped, u8 Claims, Count,
+// the two parts of the stream ID After, and bytes Member, Group and Consumer.
 func appendExtents(dst []byte, extents []fsm.Extent) []byte {
 	dst = appendNumber(dst, uint64(len(extents)))
 	for _, x := range extents {

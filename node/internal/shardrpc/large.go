@@ -16,13 +16,14 @@ import (
 // The caller fetches the pieces of an answer, and sends those of a request before the request's
 // number. A transfer has no deadline while it advances.
 //
-// Package peer could split frames instead, but nodes of earlier releases need the two existing formats.
-// Those differ only in their headers, which packages forward and lending encode.
+// Packages forward and lending each encode their own headers for the pieces. Splitting frames in
+// package peer would be more uniform, but nodes of earlier releases expect those two formats.
 
 const (
 	// PieceBytes is well below the limit for a frame, because heartbeats share the connections.
 	PieceBytes = 16 << 20
-	// MaxBytes limits all messages of one store, unless there is only one.
+	// MaxBytes limits the total size of the messages in one Messages. A single answer may exceed
+	// it.
 	MaxBytes = 1 << 30
 	// idleLimit is how long a message is kept after its last piece, in addition to the time that
 	// such a piece takes at slowest bytes per second.
