@@ -97,7 +97,7 @@ func number(reply []byte) int {
 	return n
 }
 
-// merged runs a command that has a Merge function.
+// merged runs a command on all shards, and combines the replies with its Merge function.
 func (e *allGroups) merged(op *fsm.Op) ([]byte, error) {
 	parts, err := e.queryAll(*op)
 	if err != nil {
@@ -242,7 +242,9 @@ func (w scanPosition) cursor() uint64 {
 func (e *allGroups) scanRange(op *fsm.Op, at scanPosition, found *scanned) (next scanPosition, full bool, err error) {
 	f := e.s.fw.Of(e.s.fw.n.Map().Slots[at.slot])
 	if e.hold != nil {
-		f = e.hold.groupOf(at.slot) // The map may be older than the pause.
+		// Under the lock on all keys, use the owners that the shards reported when they were
+		// locked. The local slot map may be older.
+		f = e.hold.groupOf(at.slot)
 	}
 	own := *op
 	own.Args, own.Sent = append([][]byte{}, op.Args...), nil

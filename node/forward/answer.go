@@ -14,7 +14,7 @@ import (
 // client's session needs. Its encoding is:
 //
 //	u8       error code (see answerErrors)
-//	u8       flags and outcome
+//	u8       flags in the low four bits (answerFlushed etc.), outcome in the high four
 //	uvarint  errors, index, timeout, slot, ran, missing, rest, number, noticeMark
 //	uvarint  length of the notifications, followed by them
 //	uvarint  length of the results, followed by them (only with answerResults)
@@ -23,10 +23,10 @@ type answer struct {
 	err error // One of answerErrors.
 	// errors is the number of error replies.
 	errors  int
-	index   uint64
-	flushed bool
+	index   uint64 // The log index of the batch's entry, or 0 if it was not logged.
+	flushed bool   // The batch has run FLUSHALL.
 
-	waits   bool // The last command has blocked.
+	waits   bool // The last command has blocked, with this timeout and in this slot.
 	timeout int64
 	slot    int
 
@@ -34,8 +34,8 @@ type answer struct {
 
 	outcome fsm.Outcome // Set for a cross-shard transaction.
 
-	// noticeMark is 1 plus the number of notices (changes.go) that the receiver must process before
-	// it passes on the replies, or 0 if it is not subscribed.
+	// noticeMark is 1 plus the number of CLIENT TRACKING notices (changes.go) that the receiver
+	// must process before it passes on the replies, or 0 if it is not subscribed to them.
 	noticeMark    uint64
 	notifications []byte // An encoded fsm.Notification.
 

@@ -14,9 +14,13 @@ import (
 // This file runs commands that concern every shard in plain mode: those for all keys, and those for
 // scripts and functions. Each shard runs its part, and the client gets one reply.
 //
-// A command that changes all keys takes the lock on all keys (hold.go). A read takes no lock: each
-// shard answers at a different time, and reports the slots that it served then. If a slot is
-// missing or reported twice, the whole read is retried.
+// A command that changes all keys takes the lock on all keys (hold.go), which makes other clients
+// wait in every shard. A read takes no lock: each shard answers at a different time, and reports
+// the slots that it served then. If a slot is missing or reported twice, the whole read is retried.
+// The status fsm.Skipped requests such a retry.
+//
+// The first shard is the one with which the server started. Its function libraries are the
+// authoritative ones.
 
 // broadcastMode describes how a command runs on all shards.
 type broadcastMode struct {
@@ -35,7 +39,8 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"RANDOMKEY": {run: (*allGroups).randomKey},
 		"SCAN":      {run: (*allGroups).scan},
 
-		// From rules.AllKeysLock on, runLocked replaces the functions of these four.
+		// From the feature level rules.AllKeysLock on, these four use runLocked instead of run.
+		// #SWITCH is the internal command that commits a staged restore.
 		"FLUSHALL": {run: (*allGroups).atAll, held: true, repeat: true},
 		"FLUSHDB":  {run: (*allGroups).atAll, held: true, repeat: true},
 		"SWAPDB":   {run: (*allGroups).swap, held: true},
@@ -81,7 +86,7 @@ type allGroups struct {
 	hold *hold     // The lock on all keys, or nil if it is not held.
 
 	measure     int  // The fsm.Unit.Measure of its reads.
-	wrongRegion bool // A shard has refused its part with that status.
+	wrongRegion bool // A shard has refused its part, because another region must run it.
 
 	nameBytes int64 // See admitNames.
 }
@@ -137,7 +142,8 @@ func (e *allGroups) answer(reply []byte, err error) {
 	case err != nil:
 		u.Fail(u.Ops, e.s.fw.opt.Refusal(err))
 	default:
-		// Once a part has taken effect, a refusal becomes ErrUncertain or an element of an array.
+		// WrongRegion invites a retry in another region, which is safe only if no shard has run its
+		// part. Had one done so, the result would be ErrUncertain or an array, not an error reply.
 		if u.Reply.Relay(reply); e.wrongRegion && reply[0] == '-' {
 			u.Ops[0].Result.Status = fsm.WrongRegion
 		}
@@ -250,8 +256,8 @@ func (e *allGroups) atAll(op *fsm.Op) ([]byte, error) {
 	return replies[failed], nil
 }
 
-// flushScripts implements SCRIPT FLUSH. The command can be repeated, so it needs no pause to be sure
-// that it has reached every shard.
+// flushScripts implements SCRIPT FLUSH. The command is idempotent, so it needs no lock on all keys:
+// like a read, it is retried if it may have missed a shard.
 func (e *allGroups) flushScripts(op *fsm.Op) ([]byte, error) {
 	parts, err := e.queryAll(*op)
 	if r := (*refused)(nil); errors.As(err, &r) {
@@ -301,7 +307,8 @@ func (e *allGroups) scriptExists(op *fsm.Op) ([]byte, error) {
 	return w.Buf, nil
 }
 
-// refusesSwap reports whether any shard has a lease or a capture.
+// refusesSwap reports whether any shard has something that rules out SWAPDB: a lease, a change
+// capture or a search index.
 func (e *allGroups) refusesSwap() (bool, error) {
 	if !e.s.fw.n.Map().Level.Has(rules.Leases) {
 		return false, nil
@@ -310,7 +317,8 @@ func (e *allGroups) refusesSwap() (bool, error) {
 	return slices.ContainsFunc(counts, func(n []byte) bool { return string(n) != ":0\r\n" }), err
 }
 
-// swap implements SWAPDB. The swap is recorded in the slot map, because it is not idempotent.
+// swap implements SWAPDB. The command cannot simply be repeated after a failure, so Options.Swap
+// records it in the slot map, from which it is completed once in each shard.
 func (e *allGroups) swap(op *fsm.Op) ([]byte, error) {
 	w := newReply(e.u.Reply.Proto)
 	a, b, problem := fsm.SwapArgs(op.Args, e.s.fw.opt.Databases)

@@ -14,6 +14,7 @@ import (
 // shards. If a shard fails meanwhile, what has run stays, and the client gets UNCERTAIN. locked.go
 // replaces this once all nodes are upgraded.
 
+// transaction runs the commands of op in order, and returns the reply to EXEC.
 func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 	// Unlike a derived writer, this one checks for memory before it grows.
 	w := &resp.Writer{Proto: e.u.Reply.Proto, Meter: e.u.Reply.Meter, Room: e.u.Reply.Room}
@@ -35,7 +36,7 @@ func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 		case err != nil:
 			return nil, uncertainAfter(i, err)
 		case fsm.ReplyDropped(refusal) || w.Overflows(mark):
-			// The remaining commands must run all the same.
+			// There is no memory for the reply. Discard it, but run the remaining commands.
 			w.Buf, w.Full, w.Discard = nil, true, true
 		case refusal != nil && i == 0: // Refuse it all, as a single shard would.
 			return refusal, nil
@@ -79,7 +80,9 @@ func (e *allGroups) nextPart(w *resp.Writer, commands []fsm.Op) (n int, refusal 
 	return n, nil, nil
 }
 
-// errQueryInBroadcast is for a client in another region, which would have to repeat the whole transaction.
+// errQueryInBroadcast is the reply if a script calls PUBSUB or COMMAND, and its client is in
+// another region. Only the client's node can answer those calls. It would then have to repeat the
+// whole transaction, of which earlier commands may have run.
 const errQueryInBroadcast = "ERR Scripts cannot call PUBSUB or COMMAND in a transaction with a command about all keys"
 
 // sameShardPrefix returns the number of leading commands that one shard can run, and that shard. If

@@ -23,8 +23,8 @@ import (
 // checks ten times per second.
 const announceDelay = 500 * time.Millisecond
 
-// changeover tracks when this node stopped being the first shard's primary. It is safe for
-// concurrent use.
+// changeover tracks when this node stopped being the first shard's primary, which is the node that
+// Sentinels announce as the master of the whole server. It is safe for concurrent use.
 type changeover struct {
 	enabled atomic.Bool
 	led     atomic.Bool  // The node was the primary at the last check.

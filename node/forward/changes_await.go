@@ -10,7 +10,8 @@ import (
 // clients (changes.go). This file waits for their acknowledgements.
 //
 // A write is answered only after its invalidations are queued for the tracking clients of all
-// nodes. Otherwise the writer could tell such a client to look, and the client would use its cache.
+// nodes. Otherwise the writer could tell such a client to read the key, and the client would use
+// its cache. A node that does not acknowledge in time is dropped instead (Delivery.Drop).
 
 // SvcDelivered returns once the node's own messages have been delivered: nothing -> nothing. A node
 // asks for this call when it passes invalidations on to a third one (CLIENT TRACKING REDIRECT).
@@ -66,7 +67,8 @@ func (h *subscriber) awaitAcknowledged() {
 }
 
 // acknowledge records the outcome of a request of the given size, which carried the notices before
-// upTo.
+// upTo. An error ends the subscription. Size 0 stands for the timeout of awaitAcknowledged, which
+// is ignored if the notices have been acknowledged meanwhile.
 func (h *subscriber) acknowledge(bytes int, upTo uint64, err error) {
 	defer h.poke()
 	h.mu.Lock()
@@ -95,7 +97,8 @@ func (f *Group) serveDelivered(context.Context, string, []byte) ([]byte, error) 
 const resubscribeWait = 250 * time.Millisecond
 
 // FollowPrimary subscribes to the changes of a shard's new primary, if clients of this node track
-// keys. The primary answers no write before this returns.
+// keys. The primary answers no write before this returns, so the wait is short. If the subscription
+// fails or is late, FollowPrimary invalidates all keys instead.
 func (f *Group) FollowPrimary(node string) {
 	to := f.fw.n.Map().Nodes[node]
 	if to == nil || !f.fw.wantsChanges() {
@@ -109,7 +112,7 @@ func (f *Group) FollowPrimary(node string) {
 		if err == nil {
 			return
 		}
-	case <-time.After(resubscribeWait): // a call to the former primary may be in the way
+	case <-time.After(resubscribeWait): // subscribe may still be waiting for the former primary.
 	}
 	f.fw.opt.Tracker.Replaced()
 }

@@ -66,8 +66,9 @@ func (s *Servers) Ask(node string, request []byte, limit time.Duration, done fun
 	})
 }
 
-// Slow implements transport.Others. It omits unresponsive nodes, because the clients of all shards
-// wait for the answer.
+// Slow implements transport.Others. It returns a primary on which a forwarded batch has been
+// running for long, or "". Sessions ask that node whether a script is keeping it busy. Unresponsive
+// nodes are omitted, because the clients of all shards would wait for their answer.
 func (s *Servers) Slow() string {
 	for f := range s.fw.all() {
 		if f.slow.Load() <= 0 {

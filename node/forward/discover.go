@@ -75,13 +75,14 @@ func (e *allGroups) scriptsOf(step *fsm.Op) (loads []fsm.Op) {
 type copies struct {
 	e     *allGroups
 	left  int64 // bytes that may still be copied
-	taken int64 // of the process's headroom
+	taken int64 // bytes reserved with headroom.Take, to be returned after the dry run
 
 	asked map[string][]fsm.Answer
 	seen  []fsm.Op
 }
 
-// Fetch implements fsm.DataSource.
+// Fetch implements fsm.DataSource. It returns errBudget if the value exceeds the remaining budget
+// or a quarter of the process's free memory. The shard then sends no value.
 func (c *copies) Fetch(db int, key []byte) (fsm.HeldKey, error) {
 	reply, err := c.e.complete(nil, fsm.Peek(db, key, min(c.left, headroom.Left()/4)))
 	switch {

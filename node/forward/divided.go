@@ -16,7 +16,8 @@ import (
 // A divisible command, such as TS.MADD, runs as a pipeline with one command for each shard. A
 // cross-shard transaction would make it atomic, but transfers whole values: adding a sample would
 // take time in proportion to the size of all the series, and keep them locked meanwhile. A client
-// that needs atomicity can use MULTI. In cluster mode, quorate-cross-slot already asks for it.
+// that needs atomicity can use MULTI. In cluster mode, commands are never divided: they span shards
+// only with quorate-cross-slot, which promises atomicity.
 
 func isDivisible(op *fsm.Op) bool {
 	return op.Cmd != nil && op.Cmd.Divisible > 0 && (len(op.Args)-1)%op.Cmd.Divisible == 0 && op.Also == nil
@@ -55,6 +56,7 @@ func (s *Shards) runDivided(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error
 		u.Absorb(batch)
 		rest = rest[len(batch.Attempted()):]
 	}
+	// Only if every part was refused with WrongRegion may another region run the whole command.
 	if !slices.ContainsFunc(parts, func(op fsm.Op) bool { return op.Result.Status != fsm.WrongRegion }) {
 		u.Ops[0].Result = parts[0].Result
 	}

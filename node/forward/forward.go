@@ -25,6 +25,14 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file sends a batch of one client's commands (fsm.Unit) to a shard's primary, on this node or
+// another, and retries while the shard has none. In plain mode, this lets a client use any node as
+// if all were one Redis server. Such a server starts with one shard, the "first shard", which has a
+// replica on every node. Its primary is reported as the primary of the whole server.
+//
+// Unit.Held is non-zero if the batch belongs to an operation that has locked all keys in every
+// shard, as for FLUSHALL (hold.go).
+
 // Node is the part of the local node that forwarding uses.
 type Node interface {
 	ID() string
@@ -321,7 +329,8 @@ var errGone = fmt.Errorf("the group has ended: %w", store.ErrNotLeader)
 // gone reports whether the shard has been removed from the slot map.
 func (f *Group) gone() bool { return f.id != First && f.fw.n.Map().Groups[f.id] == nil }
 
-// Do implements transport.Group.
+// Do implements transport.Group. A batch under the lock on all keys is not retried, because that
+// lock ends with the primary's term.
 func (f *Group) Do(u *fsm.Unit) error {
 	if u.Held != 0 {
 		return f.doHeld(u)
@@ -341,7 +350,9 @@ func (f *Group) Do(u *fsm.Unit) error {
 		return g.Do(u)
 	}, func(to *slots.Node) error {
 		begin()
-		if !u.Writes() && f.readHere(u) { // An earlier attempt may have turned PFCOUNT into a write.
+		// Check Writes again: an earlier attempt may have turned PFCOUNT into a write, to cache its
+		// estimate in the value.
+		if !u.Writes() && f.readHere(u) {
 			return nil
 		}
 		if u.Writes() {
@@ -457,7 +468,9 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	if err == nil && a.rest > 0 {
 		a.replies, err = f.fetchRest(to, a)
 		if errors.Is(err, store.ErrNoMemory) && u.Held != 0 && u.Borrowed() == nil && len(u.Ops) == 1 {
-			dropped := newReply(u.Reply.Proto) // The other parts of its transaction must still run.
+			// The batch has run, but its reply does not fit into memory. Fail only the reply,
+			// because the other parts of its transaction must still run.
+			dropped := newReply(u.Reply.Proto)
 			u.Ops[0].DropReply(dropped, 0)
 			a.replies, a.errors, err = dropped.Buf, 1, nil
 		} else if err != nil && u.Writes() {

@@ -21,9 +21,10 @@ import (
 // or KEYS must appear atomic, although each shard has its own log. Other clients' commands
 // therefore wait in all shards while such an operation runs.
 //
-// This file takes the lock on all keys (store/all_keys_lock.go) in every shard, which the code calls a hold.
-// The client's node locks the first shard before the others, so that two operations cannot deadlock. It
-// then checks that each slot is served by exactly one of them.
+// This file takes the lock on all keys (store/all_keys_lock.go) in every shard, which the code
+// calls a hold. The client's node locks the first shard, with which the server started, before the
+// others, so that two operations cannot deadlock. It then checks that each slot is served by
+// exactly one of them.
 
 const (
 	// SvcHold takes the shard's lock on all keys: hold number (8 bytes) -> the served slots (see
@@ -72,7 +73,8 @@ func (f *Group) serveHold(ctx context.Context, from string, req []byte) ([]byte,
 	return bulk(w.Reply.Buf), nil
 }
 
-// wantGap is not the number of any hold, because those are odd.
+// wantGap is sent in place of a hold number to delay the next lock; see SvcLetGo. It cannot be
+// mistaken for one, because hold numbers are odd.
 const wantGap = 2
 
 // releaseHold releases the lock if it has that number, and returns the response of SvcLetGo.
@@ -212,7 +214,7 @@ func (h *hold) take(ctx context.Context) error {
 		covered.Add(&served[i])
 		if slot, err := first(&served[i]); err == nil {
 			h.firstSlots = append(h.firstSlots, slot)
-		} else if i > 0 {
+		} else if i > 0 { // Only the first shard may serve no slots.
 			return err
 		}
 		served[i].Ranges(func(first, last uint16) {

@@ -330,9 +330,10 @@ func (h *invalidationStream) keep(c recentChange) {
 	}
 }
 
-// deliverUpTo waits for the notices that precede the response to u, and then replays the session's
-// hooks from notes (see fsm.Notification). If notices or notes were lost, it invalidates the
-// client's whole cache. number is the subscription with which u was sent.
+// deliverUpTo waits for the notices that precede the response to u. It then replays notes, in which
+// the primary has recorded the batch's reads (see fsm.Notification), so that the session tracks
+// their keys. If notices or notes were lost, it invalidates the client's whole cache. number is the
+// subscription with which u was sent, and noticeMark is as in answer.
 func (f *Group) deliverUpTo(number, noticeMark uint64, notes []byte, u *fsm.Unit) {
 	if number == 0 && len(notes) == 0 {
 		return
@@ -372,7 +373,7 @@ func (f *Group) deliverUpTo(number, noticeMark uint64, notes []byte, u *fsm.Unit
 func (f *Group) missed(client int64, from, to uint64) {
 	h := &f.invalidations
 	if from < h.from {
-		f.fw.opt.Tracker.Missed(client, 0, nil)
+		f.fw.opt.Tracker.Missed(client, 0, nil) // Some are no longer retained: invalidate all keys.
 		return
 	}
 	i := len(h.recent)

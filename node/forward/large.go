@@ -16,21 +16,21 @@ import (
 
 // This file limits the number of forwarded batches in flight, and transfers large replies.
 //
-// The primary bounds replies to forwarded batches as it does for its own clients. It splits and
-// measures read-only batches as the session requests (fsm.Unit.Room and Measure), so that the
-// session's node can reserve memory before a large reply is built. A reply that exceeds one frame
-// is fetched in chunks. The primary keeps it until the last chunk is fetched, the node disconnects,
-// or it times out.
+// The primary bounds replies to forwarded batches as it does for its own clients. At the session's
+// request, it stops a read-only batch after a number of reply bytes (fsm.Unit.Room), or only
+// reports the size of a large reply (fsm.Unit.Measure). The session's node can thus reserve memory
+// before that reply is built. A reply that exceeds one frame is fetched in chunks. The primary
+// keeps it until the last chunk is fetched, the node disconnects, or it times out.
 
-// maxForwarded limits the batches under way from one node to another. Package peer runs at most 512
-// calls of one service at a time.
+// maxForwarded limits the batches that this node has in flight to all other nodes together. Package
+// peer runs at most 512 calls of one service at a time on each connection.
 const maxForwarded = 384
 
 // maxRenewals is a separate limit for lease renewals, which must not wait behind delayed writers.
 const maxRenewals = 64
 
-// extraReads is how many reads may exceed maxForwarded. The writers that fill it may be paused until
-// the transaction of such a read ends.
+// extraReads is how many reads may exceed maxForwarded. A transaction can pause writers while it
+// reads. If those writers filled the limit, its reads would wait for them, and they for its end.
 const extraReads = 16
 
 // keepRest leaves only the first piece of long replies in an answer. They count against the node's

@@ -10,10 +10,12 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// All shards of a server have the same function libraries. A change is made in the first shard and
-// then in the others, while all are paused. It can miss a shard, which may refuse writes or lose its
-// primary, and the node that makes the change may die. So each other primary keeps comparing its
-// libraries with those of its node's replica of the first shard, and copies them if they differ.
+// All shards of a server have the same function libraries. The authoritative copy is in the first
+// shard, which has a replica on every node. A change is made there and then in the others, while
+// the lock on all keys (hold.go) pauses all shards. It can miss a shard, which may refuse writes or
+// lose its primary, and the node that makes the change may die. So each other primary keeps
+// comparing its libraries with those of its node's replica of the first shard, and copies them if
+// they differ.
 //
 // The alternative is to compare after each event that can cause a difference. But the first shard
 // can commit a change whose outcome was unknown at any later time.
@@ -60,8 +62,10 @@ func (f *Group) copyLibraries() bool {
 	return f.sameLibraries(h)
 }
 
-// lacksLibraries reports whether this node leads the shard, and could and should change its libraries.
-// With regions, only one changes them, and the others get those of each shard from it.
+// lacksLibraries reports whether this node leads the shard, its libraries differ from those of the
+// first shard, and it may change them. With several regions, only one may: the primary region or,
+// in an active-active database, the one marked as Steward. The others replicate each shard's
+// libraries from that region.
 func (f *Group) lacksLibraries() bool {
 	g, first := f.Here(), f.fw.first.replica()
 	if g == nil || first == nil || g.WriteRefusal() != fsm.NoRefusal {

@@ -29,8 +29,9 @@ func lostLock(err error) bool {
 		(errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, errSlotsMoving))
 }
 
-// runLocked runs the only operation of e.u. changes means that it changes all keys through a script
-// or through deltas from another region.
+// runLocked runs the only operation of e.u, under the lock on all keys that e holds. changes means
+// that it changes all keys in a way that its commands do not show: through a script, or through
+// writes replicated from another region.
 func (e *allGroups) runLocked(changes bool) error {
 	op := &e.u.Ops[0]
 	p := preparation{allGroups: e.unmetered(), op: *op}
@@ -65,8 +66,8 @@ func (e *allGroups) runLocked(changes bool) error {
 type preparation struct {
 	*allGroups
 	op      fsm.Op
-	prefix  []fsm.Op
-	swapped []int // The databases that it may exchange.
+	prefix  []fsm.Op // Runs before op: answers for its scripts, and their time and random seed.
+	swapped []int    // The databases that it may exchange.
 }
 
 func (p *preparation) whole() fsm.Op {
@@ -76,13 +77,15 @@ func (p *preparation) whole() fsm.Op {
 	return fsm.Prefixed(p.op, p.prefix)
 }
 
+// prepare gives the operation what it needs from the other shards: scripts, undeclared keys,
+// durable locks, and the answers to commands that read all keys. changes is as for runLocked.
 func (p *preparation) prepare(changes bool) error {
 	for _, one := range append([]fsm.Op{p.op}, p.op.Tx...) {
 		changes = changes || fsm.ChangesAllShards(one.Cmd) && one.Cmd != scriptLoad
 		p.swapped = append(p.swapped, fsm.SwappedBy(one.Cmd, one.Args, p.s.fw.opt.Databases)...)
 		if one.Cmd == scriptExists {
 			if _, err := p.shareScripts(slices.Clone(one.Args[2:])); err != nil {
-				return store.ErrNotLeader // Whatever became of that, the operation has not run.
+				return store.ErrNotLeader // The operation has not run, so a retry is safe.
 			}
 		}
 	}
@@ -96,7 +99,9 @@ func (p *preparation) prepare(changes bool) error {
 		p.addLocks()
 	}
 	for i := range p.op.Tx {
-		p.op.Tx[i] = fsm.Unlisted(p.op.Tx[i]) // An earlier attempt did not know what its scripts swap.
+		// Drop the answers of an earlier attempt, which did not know yet which databases the
+		// scripts swap.
+		p.op.Tx[i] = fsm.Unlisted(p.op.Tx[i])
 		if one := &p.op.Tx[i]; one.Cmd != nil && one.Cmd.Reach == fsm.SeesAll && isBroadcast(one) {
 			if err := p.list(one); err != nil {
 				return err
@@ -123,7 +128,9 @@ func (p *preparation) discoverKeys() (err error) {
 	return nil
 }
 
-// addLocks adds the durable lock of each shard, and the counterparts of keys in exchanged databases.
+// addLocks makes the operation lock all keys of each shard durably, in that shard's log. For a key
+// in a database that SWAPDB may exchange, it also locks the same name in all such databases,
+// because a later command may reach any of them.
 func (p *preparation) addLocks() {
 	var watched, more []fsm.NeededKey
 	for _, slot := range p.hold.firstSlots {
@@ -164,6 +171,7 @@ func (p *preparation) list(op *fsm.Op) (err error) {
 	return nil
 }
 
+// page runs one call of SCAN across the shards, and stores its keys and cursor in l.
 func (p *preparation) page(l *fsm.Listing, args [][]byte) error {
 	reply, err := p.scan(&fsm.Op{Cmd: scanCommand, Args: args, DB: l.DB, Slot: -1})
 	if fsm.ReplyDropped(reply) || !p.admitNames(len(reply)) {
@@ -177,8 +185,9 @@ func (p *preparation) page(l *fsm.Listing, args [][]byte) error {
 	return err
 }
 
-// spreadScripts repeats a transaction's changes to scripts and functions at the shards that it has not
-// locked durably. A command that has succeeded in the transaction's reply must succeed there too.
+// spreadScripts repeats a transaction's changes to scripts and functions at the shards that it has
+// not locked durably. The others get them with the transaction's results. It returns
+// store.ErrUncertain if a shard cannot be reached, or fails a command that has succeeded in reply.
 func (p *preparation) spreadScripts(reply []byte) error {
 	missed := p.hold.groups
 	if p.op.LocksAllKeys() {

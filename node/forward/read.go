@@ -14,7 +14,8 @@ import (
 // in use.
 
 // readHere answers a read-only batch from the local replica. It returns false if the primary must
-// run the batch.
+// run the batch. That also applies to cross-shard transactions (Borrowed), and to another region's
+// queries about state that only the primary has (AsksLeader).
 func (f *Group) readHere(u *fsm.Unit) bool {
 	if u.Borrowed() != nil || u.Waiter != nil || u.Tracked() || u.Scripts() {
 		return false

@@ -77,6 +77,9 @@ func (r *retrying) RunFlushing(u *fsm.Unit) error {
 	return nil
 }
 
+// MayFlush is false if op is already prepared to change all keys, so that another attempt would be
+// the same. Below the feature level rules.AllKeysLock, it is also false if op carries the shards'
+// answers to a command such as KEYS, because they would be wrong after the flush.
 func (r *retrying) MayFlush(op *fsm.Op, askedKeys bool) bool {
 	return !op.LocksAllKeys() && (!askedKeys || r.s.locksAllKeys())
 }
@@ -86,7 +89,9 @@ func (r *retrying) AwaitMap() bool {
 	return r.s.fw.n.Map() != r.sent
 }
 
-// ShareScripts searches once for each slot map, because it may miss a shard that is added or removed.
+// ShareScripts searches the shards for the scripts once per slot map. Another attempt is worthwhile
+// if it has found one, if the search has failed, or if the map has changed, because the search may
+// then have missed a shard that was added or removed.
 func (r *retrying) ShareScripts(op *fsm.Op) bool {
 	m := r.s.fw.n.Map()
 	if m == r.searched || !r.sent.Sharded() && !m.Sharded() {

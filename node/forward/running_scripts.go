@@ -120,7 +120,7 @@ func relevance(reply []byte) int {
 	case reply[0] == '-' && !hasPrefix(reply, "-NOTBUSY"):
 		return scriptRuns
 	case reply[0] == '*' || reply[0] == '%': // FUNCTION STATS: running_script is the first value.
-		if all := items(reply); len(all) > 1 && len(all[1]) > 5 {
+		if all := items(reply); len(all) > 1 && len(all[1]) > 5 { // Longer than a null reply.
 			return scriptRuns
 		}
 	}

@@ -16,11 +16,13 @@ import (
 // it. Broadcasting every new script would cost an entry in every log, although many scripts are
 // called only once.
 //
-// This file also runs scripts that flush all shards, below rules.AllKeysLock.
+// This file also runs scripts that flush all shards, while the cluster's feature level is below
+// rules.AllKeysLock. From that level on, locked.go runs them.
 
-// learn remembers the keys that a script has requested, for later calls.
+// learn remembers the keys that a script has requested, for later calls. Cluster mode has no use
+// for them, because a call whose declared keys are in one shard bypasses Shards there.
 func (s *Shards) learn(op *fsm.Op, keys []fsm.NeededKey) {
-	if !s.fw.opt.Cluster { // There, a call whose declared keys are in one shard bypasses Shards.
+	if !s.fw.opt.Cluster {
 		s.patterns.learn(op, keys)
 	}
 }
@@ -107,8 +109,9 @@ func distinct(words [][]byte) [][]byte {
 	return slices.CompactFunc(words, bytes.Equal)
 }
 
-// shareTxScripts gives all shards the scripts that a transaction or ONCE names. It may run at any
-// of them, and cannot run again after one of its commands has failed with NOSCRIPT.
+// shareTxScripts gives all shards the scripts that a transaction or a ONCE command names, before it
+// runs. It may run at any shard, and unlike a lone EVALSHA, it cannot be retried after one of its
+// commands has failed with NOSCRIPT.
 func (e *allGroups) shareTxScripts(op *fsm.Op) {
 	if scriptCalls[op.Cmd] {
 		return
@@ -119,7 +122,7 @@ func (e *allGroups) shareTxScripts(op *fsm.Op) {
 	}
 	const maxMapChanges = 30
 	own := e.unmetered()
-	own.u.ReadOnly = false    // Even such a client's scripts are cached.
+	own.u.ReadOnly = false    // Copying a script is a write, but read-only clients need it too.
 	for range maxMapChanges { // Repeat if the slot map changes meanwhile.
 		m := e.s.fw.n.Map()
 		_, _ = own.shareScripts(digests) // On failure, EVALSHA replies NOSCRIPT.
@@ -131,7 +134,10 @@ func (e *allGroups) shareTxScripts(op *fsm.Op) {
 
 const errFlushAcross = "ERR A script that calls FLUSHALL or FLUSHDB cannot have keys in several shards"
 
-// script runs a script that calls FLUSHALL or FLUSHDB, and repeats the flushes in the other shards.
+// script runs a script that calls FLUSHALL or FLUSHDB in its own shard, and repeats the flushes in
+// the others. The caller holds the lock on all keys. The shard appends a list of the flushes to the
+// reply (see fsm.Everywhere). If it has dropped that reply for lack of memory, the list is fetched
+// separately.
 func (e *allGroups) script(op *fsm.Op) ([]byte, error) {
 	if op.Watch != nil {
 		if holds, err := e.watchIntact(op.Watch); err != nil || !holds {

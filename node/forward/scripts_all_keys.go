@@ -20,7 +20,9 @@ import (
 // sent ahead of the script. If the script then needs further keys or answers, it is rolled back and
 // runs again.
 
-// pin returns an operation that gives all runs under the lock the same random seed and script time.
+// pin returns an operation that gives all runs under the lock the same random seed and the same
+// result of TIME. That time is later than any that a shard has given to a script, because scripts
+// use TIME as a source of unique values.
 func (e *allGroups) pin() ([]fsm.Op, error) {
 	if !e.s.fw.n.Map().Level.Has(rules.KeyDiscovery) {
 		return nil, nil
@@ -49,6 +51,8 @@ func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 	size := fsm.Op{Cmd: dbsizeCommand, Args: [][]byte{[]byte("DBSIZE")}, DB: q.DB, Slot: -1}
 	ops := []fsm.Op{size, ask}
 	if ask.Cmd.Name == "RANDOMKEY" && e.s.locksAllKeys() {
+		// The operation may delete keys before it calls RANDOMKEY. Fetch several random keys, and
+		// some further ones in case it deletes all of those.
 		spare := fsm.Op{Cmd: scanCommand, Args: bytes.Fields([]byte("SCAN 0 COUNT 100")), DB: q.DB, Slot: -1}
 		ops = slices.Concat(ops[:1], slices.Repeat(ops[1:], fsm.RandomNames), []fsm.Op{spare})
 	}
@@ -87,7 +91,8 @@ func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 }
 
 // admitNames reports whether there is memory to add a reply of that many bytes of key names to the
-// operation. Names are short and each gets a slice. Later, all of them are copied several times.
+// operation. It needs a multiple of that size: each short name gets its own slice when the reply is
+// parsed, and all names so far are copied several times when the operation runs.
 func (e *allGroups) admitNames(bytes int) bool {
 	const whileParsed, whileRun = 8, 4
 	e.nameBytes += int64(bytes)
@@ -102,7 +107,7 @@ func bulks(reply []byte) (all [][]byte) {
 	return all
 }
 
-// first returns the first slot of a set.
+// first returns the first slot of a set, or errSlotsMoving if the set is empty.
 func first(slots *fsm.SlotSet) (uint16, error) {
 	slot, err := uint16(0), errSlotsMoving
 	slots.Ranges(func(from, _ uint16) {

@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A cross-shard script takes three commits in sequence, and six if it first has to discover its
-// keys. Consecutive scripts of a pipeline therefore share them. Two designs were considered:
+// A cross-shard script takes three commits in sequence: to lock its keys, to run in a coordinating
+// shard, and to write the results back. It takes six if it first has to discover undeclared keys.
+// Consecutive scripts of a pipeline therefore share these commits. Two designs were considered:
 //
 //  1. Wrap the scripts in one MULTI transaction. That needs no new log format, but a later script
 //     could take what is due to a blocked client, one refusal would fail all scripts, and none could
@@ -34,7 +35,7 @@ import (
 const (
 	maxBatch = 512 // scripts; other clients wait for their keys during a round
 
-	// minSwitches is the number of changes of shard from which single-shard scripts are batched.
+	// Single-shard scripts are batched too, once their shard has changed minSwitches times.
 	minSwitches = 4
 
 	// After maxIdleRounds without progress, package dispatch retries the first script alone. It can
@@ -78,8 +79,9 @@ func (s *Shards) batchLength(m *slots.Map, u *fsm.Unit, from int) (n int) {
 	return n
 }
 
-// retryAsBatch starts a batch at operation i of a segment, if that script has requested keys and its
-// shard has skipped the later ones. The segment's replies begin at mark. It returns false if nothing ran.
+// retryAsBatch starts a batch at operation i of a segment of the pipeline (segments.go), if that
+// script has requested keys and its shard has skipped the later ones. The segment's replies begin
+// at mark. It returns false if nothing ran.
 func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, mark, i int) bool {
 	keys := wantedKeys(&u.Ops[i])
 	if keys == nil || i+1 == len(u.Ops) {
@@ -98,8 +100,9 @@ func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, mark, i int) bool {
 	return true
 }
 
-// runBatch answers at least one of the n operations that start at index from, and sets Unit.Ran. If
-// it returns an error, it has answered none.
+// runBatch answers at least one of the n operations that start at index from. It sets Unit.Ran to
+// the number of answered operations in u, or to 0 if those are all. If it returns an error, it has
+// answered none.
 func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 	if _, err := s.fw.awaitAnnouncement(u); err != nil {
 		return err

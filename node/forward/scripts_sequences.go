@@ -66,7 +66,8 @@ func (k *keySequences) guess(ops []fsm.Op) {
 	}
 }
 
-// learn looks for a sequence in the last two requests for keys in a round. ops are the round's
+// learn looks for a sequence in the last two requests for keys in a round. It extrapolates each to
+// the first call after the batch, and accepts the sequence if the two agree. ops are the round's
 // scripts, followed by the rest of their batch.
 func (k *keySequences) learn(ops []fsm.Op, round []*fsm.Unit) {
 	var found []sequence

@@ -56,8 +56,10 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error
 	})
 }
 
-// largestWindow is the size above which Unit.Window no longer limits a segment. Skipped operations are
-// logged again, so without a window a pipeline of n scripts that all run twice would log n² of them.
+// Unit.Window limits the length of a segment. After a retry has cut a segment short, the window
+// shrinks to the number of operations that ran. It doubles with each further segment, and is lifted
+// (0) above largestWindow. Skipped operations are logged again, so without a window a pipeline of n
+// scripts that all run twice would log n² of them.
 const largestWindow = 1024
 
 // widened returns the window for the segment after one that was not cut short.
@@ -68,7 +70,8 @@ func widened(window int) int {
 	return 2 * window
 }
 
-// segment appends to shards the groupNumber of each operation in the batch's first segment.
+// segment appends to shards the groupNumber of each operation in the batch's first segment. An
+// operation "reaches" if it may use keys that it does not name, as a script does.
 func (s *Shards) segment(m *slots.Map, u *fsm.Unit, shards []uint32) []uint32 {
 	ops := u.Ops
 	if u.Window > 0 {
@@ -101,8 +104,9 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, shards []uint32) []uint32 {
 	return shards
 }
 
-// stopsBehind reports whether the shard runs nothing behind op if op must run again. A read runs on
-// one replica only, so it can stop nothing but other reads.
+// stopsBehind reports whether the shard skips all operations after op if op must run again. That is
+// true of an operation that may write, because all replicas run it. A read runs on one replica
+// only, so it can stop a batch only if that has no writes.
 func stopsBehind(u *fsm.Unit, op *fsm.Op) bool {
 	return u.Order == fsm.StopOnRetry && (op.StopsUnit() || !u.Writes())
 }
@@ -111,7 +115,8 @@ func stopsBehind(u *fsm.Unit, op *fsm.Op) bool {
 // and its replies begin at mark.
 func (s *Shards) completeSegment(m *slots.Map, u *fsm.Unit, mark int, do func(*Group, *fsm.Unit) error) {
 	i := u.FirstRetryable()
-	if i < 0 || u.Missing > 0 || s.retryAsBatch(m, u, mark, i) { // The session repeats a measured batch.
+	// If the reads have only measured their replies (Missing), the session repeats the whole batch.
+	if i < 0 || u.Missing > 0 || s.retryAsBatch(m, u, mark, i) {
 		return
 	}
 	target := (&allGroups{s: s, u: u}).target(m, do)
@@ -123,8 +128,9 @@ func (s *Shards) completeSegment(m *slots.Map, u *fsm.Unit, mark int, do func(*G
 	}
 }
 
-// resend implements dispatch.Target.Resend. After a slot has left a shard, that shard skips the rest of
-// its portion, while the others run theirs. Retrying each operation alone would cost it a commit.
+// resend implements dispatch.Target.Resend. After a slot has left a shard, that shard skips the
+// rest of its operations in the segment, while the other shards run theirs. resend sends the
+// skipped ones again together, because retrying each alone would cost it a commit.
 func (s *Shards) resend(u *fsm.Unit, from int, encoded []byte, do func(*Group, *fsm.Unit) error) []byte {
 	m, ops, part := s.fw.n.Map(), u.Attempted()[from:], u.Part()
 	var indexes []int

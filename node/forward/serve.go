@@ -33,8 +33,9 @@ const (
 	SvcReadIndex                  // nothing -> index (8 bytes)
 )
 
-// Peer services that wrap a request for any shard but the first. They prefix it with the shard ID
-// (4 bytes) and the wrapped service (1 byte). Nodes that lack them have no such shards.
+// Peer services that wrap a request for any shard but the first, with which a server starts. They
+// prefix it with the shard ID (4 bytes) and the wrapped service (1 byte). Nodes that lack them have
+// no such shards.
 const (
 	SvcShard        byte = 133
 	SvcShardChanged byte = 134 // Wraps SvcChanged, which runs on the connection's reader.
@@ -122,8 +123,9 @@ func (f *Group) send(to *slots.Node, svc byte, req []byte, limit time.Duration, 
 	f.fw.n.Mux().Go(to.ID, to.PeerAddr(), svc, req, limit, done)
 }
 
-// Lost ends the locks, watches and blocked commands that involve a disconnected node. It waits for
-// no shard's lock, or the node's blocked commands would take elements while a script runs.
+// Lost ends the locks, watches and blocked commands that involve a disconnected node. It must not
+// wait for a shard's mutex, which a script may hold for long. That node's blocked commands on other
+// shards would meanwhile consume elements that no client receives.
 func (fw *Forwarder) Lost(id string) {
 	fw.replies.byNode.Delete(id)
 	for f := range fw.all() {
@@ -258,6 +260,10 @@ func abandonWait(w *fsm.Waiter, kept *bool) {
 
 // reportWait tells the session's node how a wait has ended. A repeated report has no effect. If none
 // arrives, that node gives up; see wait_orphans.go.
+//
+// The request consists of the wait number (8 bytes), the fsm.End and the error code (1 byte each),
+// the log index and answer.noticeMark (8 bytes each), the notifications preceded by their length as
+// a uvarint, and the reply.
 func (f *Group) reportWait(of remoteID, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
 	defer f.serving.dropWait(of) // The other node gives up on a wait that is no longer listed.
 	f.fw.AwaitDelivery()

@@ -65,7 +65,8 @@ func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	if s.fw.n.Map().Cluster == "" && s.awaitFirstMap(u) != nil {
 		return store.ErrLoading
 	}
-	if unread := u.Reply; unread.Discard { // Commands for all shards need the replies of their parts.
+	// Even if the client discards its replies, commands for all shards need those of their parts.
+	if unread := u.Reply; unread.Discard {
 		u.Reply = unread.Derive()
 		defer func() { u.Reply = unread }()
 	}
@@ -106,7 +107,9 @@ func (s *Shards) onceAt(u *fsm.Unit, shards []uint32, do func(*Group, *fsm.Unit)
 		}
 	}
 	switch {
-	case isBroadcast(&u.Ops[0]) && u.Held == 0: // Otherwise, runLocked has prepared it.
+	// If the operation already holds the lock on all keys (Held), runLocked has supplied what it
+	// needs from all shards, and it is routed like any other.
+	case isBroadcast(&u.Ops[0]) && u.Held == 0:
 		s.broadcast(u)
 		return nil
 	case shards[0] != several:
@@ -290,7 +293,9 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 			p.unit.Rewind(fsm.ReplyMark{})
 			p.unit.Fail(p.unit.Ops, s.fw.opt.Refusal(p.err))
 		} else if !writes {
-			p.unit.MarkReported() // Large replies of another portion make this one run again.
+			// Large replies of another portion may make these reads run again. They must not count
+			// their hits or send their events twice.
+			p.unit.MarkReported()
 		}
 		if p.unit.Ran > 0 && writes { // Later operations have run elsewhere, so the segment cannot end here.
 			fsm.Skip(p.unit.Ops[p.unit.Ran:], p.unit.Reply)
@@ -323,8 +328,8 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 	return nil
 }
 
-// awaitFirstMap waits until a node that has just started knows its shards. Otherwise a command for all
-// keys would miss some.
+// awaitFirstMap waits until a node that has just started knows its shards, which it does once its
+// slot map has a cluster ID. Otherwise a command for all keys would miss some.
 func (s *Shards) awaitFirstMap(u *fsm.Unit) error {
 	loop := dispatch.Loop{Budget: u.Budget, Pause: dispatch.Every(retryAfter), Stop: s.fw.n.Stopping()}
 	return loop.Run(func() dispatch.Verdict {

@@ -12,7 +12,8 @@ import (
 )
 
 // This file implements WATCH across shards, and the sessions' queries about the state of all
-// shards.
+// shards. A broken watch counts as if a key had changed, so EXEC aborts. The first shard is the one
+// with which a server in plain mode starts. It has a replica on every node.
 
 // watchParts maps a session's watch to a child watch for each shard. The first shard uses the
 // session's watch itself. The zero value is ready to use.

@@ -15,8 +15,9 @@ import (
 // This file answers the queries that sessions make about a shard before they send it commands. The
 // local replica answers those for which slightly stale state is acceptable.
 
-// SvcRoom makes the primary evict keys if it is short of memory: subscription number (8 bytes) ->
-// answer.noticeMark (8 bytes).
+// SvcRoom makes the primary evict keys if it is short of memory: the number of the caller's
+// subscription to CLIENT TRACKING invalidations (8 bytes) -> answer.noticeMark (8 bytes), which
+// tells the caller how many of them to wait for.
 const SvcRoom byte = 132
 
 // ScriptAccess implements transport.Group. If a follower does not know the script, it catches up

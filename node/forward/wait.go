@@ -18,7 +18,8 @@ import (
 // remoteWait is a forwarded command that may block at another node.
 type remoteWait struct {
 	node string
-	// notify delivers the notices that precede the result. It is set before the command is sent.
+	// notify delivers the CLIENT TRACKING invalidations that precede the result. It is set before
+	// the command is sent.
 	notify func(*waitEnd)
 
 	// Guarded by Group.mu.

@@ -27,7 +27,8 @@ const SvcOrphans byte = 139
 
 const (
 	orphanInterval = 2 * time.Second
-	// forgottenAfter is how long a wait may go unmentioned. It leaves time to repeat its result.
+	// forgottenAfter is how long the primary may omit a wait from SvcOrphans before the client's
+	// node gives it up. It leaves the primary time to resend the result of a wait that has ended.
 	forgottenAfter = 4 * retryLimit
 )
 

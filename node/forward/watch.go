@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file implements WATCH for one shard, whose primary may be another node. Only the primary at
+// the time of WATCH tracks changes to the keys. Whenever a change could have gone unnoticed, the
+// watch is broken: it counts as if a key had changed (Dirty), and EXEC aborts.
+
 // Watch implements transport.Group. It registers the watch at the primary, which will run the
 // transaction. A change of primary breaks the watch, so that EXEC aborts.
 func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
@@ -68,7 +72,9 @@ func (f *Group) Unwatch(w *fsm.Watch) {
 	delete(f.watches, w)
 	f.mu.Unlock()
 	f.forgetWatched(w)
-	if g := f.replica(); g != nil && w.Registered() { // A script may hold the shard's lock.
+	// Unwatch waits for the shard's mutex, which a script may hold. Skip it unless the watch is
+	// local.
+	if g := f.replica(); g != nil && w.Registered() {
 		g.Unwatch(w)
 	}
 	*w = fsm.Watch{} // The session has no transaction in flight, and may reuse the watch.

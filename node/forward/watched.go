@@ -32,8 +32,9 @@ type keyOfDB struct {
 	key string
 }
 
-// noteWatched notes keys that are about to be watched. forwarded means that another node already holds
-// the watch. Either all keys of a watch are noted, or none if it began while there was one shard.
+// noteWatched notes keys that are about to be watched. forwarded means that another node already
+// holds the watch. A watch that began while there was one shard gets no keys noted, not even later
+// ones, because a partial list would look complete. partOf reports such a watch as broken.
 func (f *Group) noteWatched(w *fsm.Watch, forwarded bool, db int, keys [][]byte) {
 	if f.watched.has(w) || f.fw.n.Map().Sharded() && !forwarded && !w.Any() {
 		f.watched.note(w, db, keys)
