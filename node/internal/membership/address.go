@@ -61,7 +61,8 @@ func (ad *Addresses) Renamed() {
 	}
 }
 
-// rename recomputes the advertised address.
+// rename recomputes the advertised address. A loopback address from the initial node list is not
+// used once a member is on another machine, which could not reach it.
 func (ad *Addresses) rename(s *search) {
 	as := ad.n.Options.Self
 	other := s.elsewhere()
@@ -97,7 +98,7 @@ func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
 	case self.Addr() == known.Addr() && self.PeerAddr() == known.PeerAddr():
 		s.moved = time.Time{}
 	case s.moved.IsZero():
-		s.moved = time.Now() // A new cluster may be about to accept the address.
+		s.moved = time.Now() // Do not warn yet: a new cluster's level may be about to rise.
 	case time.Since(s.moved) > heldAddress && !s.reported:
 		s.reported = true
 		ad.n.Log.Warn("this node's address has changed, but the cluster cannot record that until all "+

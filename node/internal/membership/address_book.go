@@ -123,7 +123,8 @@ func (ad *Addresses) heard(id string, self *slots.Node) {
 	}
 }
 
-// isMember reports whether the result of members includes the node.
+// isMember reports whether a node is in the slot map or, while the control group has no leader, in
+// that group's Raft configuration. The method members uses the same rule.
 func (ad *Addresses) isMember(id string) bool {
 	if ad.n.Map().Nodes[id] != nil {
 		return true
@@ -136,7 +137,9 @@ func (ad *Addresses) isMember(id string) bool {
 	return leader == "" && slices.ContainsFunc(c.Members(), func(s raft.Server) bool { return string(s.ID) == id })
 }
 
-// members returns the recorded addresses of the other cluster members, by node ID.
+// members returns the recorded addresses of the other cluster members, by node ID. Without a leader
+// of the control group (the Raft group that stores the slot map), the map may be incomplete, so it
+// adds that group's members.
 func (ad *Addresses) members() map[string][]string {
 	out := map[string][]string{}
 	add := func(id, addr string) {

@@ -46,7 +46,9 @@ type search struct {
 type sought struct {
 	missing time.Time // When it stopped responding, or zero if it responded last time.
 	said    string    // Its advertised address at the last attempt.
-	far     bool      // Whether this node was a bystander when it lost contact.
+	// Whether this node had no urgent need of the member when it lost contact (Core.IsBystander).
+	// That is common in a large cluster, where such nodes search at the lowest rate.
+	far bool
 }
 
 // pause returns the interval between searches for a missing member.
@@ -120,9 +122,10 @@ func (s *search) choose(members map[string][]string) (chosen, missing []string) 
 	return slices.Concat(missing, s.asked.Next(moved, soughtAtOnce, nil), s.asked.Next(others, othersAtOnce, nil)), missing
 }
 
-// entries returns the initial node entries to contact: this node's own and, while a member is
-// missing, some that do not belong to a reachable member. The first round contacts all of them,
-// because a node may advertise the wrong address until it has found its own entry.
+// entries returns the entries of the initial node list to contact. That is this node's own entry
+// and, if that is unknown or seeking is set, some others. Except in a small cluster, it skips those
+// that lead to a reachable member. The first round contacts all of them, because a node may
+// advertise the wrong address until it has found its own entry.
 func (s *search) entries(seeking bool) map[string]bool {
 	places, most := map[string]bool{}, soughtAtOnce
 	if s.leadsTo == nil {

@@ -17,8 +17,8 @@ import (
 // has no connection to the old primary. If that primary returns, there are two independent servers,
 // and the one that receives REPLICAOF discards its data.
 //
-// The decision is first stored in the identity. The remaining steps are idempotent and are repeated
-// after a crash.
+// The decision is first stored in the node's identity file. The remaining steps are idempotent and
+// are repeated after a crash.
 
 // ErrPrimaryThere rejects a forced promotion because a normal leadership transfer is possible.
 var ErrPrimaryThere = errors.New("the primary is reachable: use REPLICAOF NO ONE to promote this server without losing acknowledged writes")
@@ -27,7 +27,7 @@ var ErrPrimaryThere = errors.New("the primary is reachable: use REPLICAOF NO ONE
 func (r *Replication) GoAlone(ctx context.Context) error { return r.goAlone(ctx, false) }
 
 // goAlone implements GoAlone. If entrusted is set, it proceeds only if the primary permitted a
-// takeover when it shut down.
+// takeover when it shut down (pair_handover.go).
 func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 	defer r.n.LockMembership()()
 	if entrusted && !r.mayTakeOver() {
@@ -41,7 +41,8 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 	switch to := f.Leader(); {
 	case to != nil && r.n.Mux.Up(to.ID):
 		return ErrPrimaryThere
-	case r.waitsForSuccessor(): // This node was the primary.
+	case r.waitsForSuccessor():
+		// This node was the primary, and has permitted its replica to take over. It needs no sync.
 	case g == nil || !g.Startup.Complete():
 		return r.notSynced()
 	}

@@ -92,7 +92,8 @@ func (j *Join) joinAnewLocked(ctx context.Context, cluster string, addrs []strin
 	return err
 }
 
-// enroll asks a cluster to add this node under its future description, with the given slots.
+// enroll asks a cluster to add this node to its slot map. self describes the node as it will be
+// after the join, and brings lists the slots to assign to it.
 func (j *Join) enroll(ctx context.Context, to Invitation, self slots.Node, brings []slots.Range) error {
 	if err := j.n.CheckMayDiscard(); err != nil {
 		return err
@@ -170,6 +171,7 @@ func (j *Join) begin(next *datadir.Identity) error {
 }
 
 // replace closes the replicas, moves their files aside, and restarts under the new identity.
+// several tells whether the node was already clustered, so that its peer port is in use.
 func (j *Join) replace(next *datadir.Identity, several bool) error {
 	done, err := j.host.Halt()
 	if err != nil {

@@ -27,12 +27,12 @@ func NewLinkSecurity(n *core.Core) LinkSecurity {
 	return LinkSecurity{n: n}
 }
 
-// Package peer implements the authentication itself. This file decides when to require it. Secrets
-// are rotated one node at a time, and so are upgrades from releases without authentication. In both
-// cases, the new credential becomes mandatory only after every member has presented it. The
-// previous secret is accepted until all members know the current one, and the feature level stays
-// below rules.ProvenNodes until each node has authenticated all others. To find out, a node also
-// connects to members that it would not otherwise contact.
+// Package peer implements the authentication itself. This file decides when to require it. The
+// secret (masterauth) is rotated one node at a time, and nodes are upgraded from releases without
+// authentication in the same way. In both cases, the new credential becomes mandatory only after
+// every member has presented it. The previous secret is accepted until all members know the current
+// one, and the feature level stays below rules.ProvenNodes until each node has authenticated all
+// others. To find out, a node also connects to members that it would not otherwise contact.
 
 // proofEvery is the interval between checks of the members' authentication.
 const proofEvery = 500 * time.Millisecond

@@ -80,10 +80,13 @@ type host interface {
 //
 // Two clusters that both have keys cannot merge, because slot ownership would be arbitrary and keys
 // would be lost.
+//
+// A meeting is the background work for one CLUSTER MEET. Each attempt starts with a hello, a
+// request that the other node answers with its ID and cluster, and then takes at most one step.
 
 const (
 	answersHello = 10 * time.Second // Timeout of a hello.
-	meetSure     = time.Second      // How long an uncertain refusal must persist to be final.
+	meetSure     = time.Second      // How long a possibly transient refusal must last to be final.
 	mapComes     = time.Second      // How long one attempt waits for the slot map after a join.
 )
 
@@ -187,13 +190,15 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 			return err
 		}
 		return errNotYet // The next attempt verifies the membership.
-	case h.Free:
+	case h.Free: // The other node is empty and alone, so it is the one that joins.
 		within, cancel := context.WithTimeout(ctx, joins)
 		defer cancel()
 		// The other node closes its connections when it joins, so an error is inconclusive.
 		err := core.CallJSON(within, mux, h.Node, addr, core.SvcInvite, Invitation{PeerAddr: self.PeerAddr(), Cluster: m.Cluster}, nil)
 		return errors.Join(errNotYet, err)
-	case h.Unsettled: // It may be about to join this cluster, which must then not be dissolved.
+	case h.Unsettled:
+		// The other node is changing its cluster or has no slot map yet. It may be about to join
+		// this cluster, which must then not be dissolved.
 		return errNotYet
 	}
 	return j.mergeWith(ctx, Invitation{PeerAddr: addr, Cluster: h.Cluster}, h, self)
@@ -209,7 +214,7 @@ func (j *Join) haveMet(ctx context.Context, id, addr string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, mapComes)
 	defer cancel()
-	// Let subsequent commands find a connection.
+	// Wait briefly for a connection to the node, which the client's next commands may need.
 	core.Poll(ctx, func() bool { return j.n.Mux.Up(id) || j.n.Stopping() })
 	return nil
 }

@@ -38,7 +38,7 @@ const (
 // Otherwise, two nodes that meet each other simultaneously would swap clusters.
 var errJoining = nodeerr.ErrJoining
 
-// errOther means that the target node has changed its cluster since the meeting began.
+// errOther means that the target node is no longer in the cluster that this node wants to join.
 var errOther = nodeerr.ErrOtherCluster
 
 // errNotJoined wraps the errors of the join request itself in enroll.
@@ -47,8 +47,9 @@ var errNotJoined = errors.New("join the cluster of")
 // errUnclear means that the cluster may have added this node.
 var errUnclear = errors.New("the other cluster may already have added this node")
 
-// enrollSurely repeats enroll, which is idempotent, until the outcome is certain or heldFor has
-// passed. entered tells whether an earlier request may have succeeded.
+// enrollSurely repeats the join request (enroll), which is idempotent, until the outcome is certain
+// or heldFor has passed. In the latter case, it returns errUnclear. entered tells whether an
+// earlier request may have succeeded.
 func (j *Join) enrollSurely(ctx context.Context, to Invitation, self slots.Node, brings []slots.Range, entered bool) error {
 	for end := core.Elapsed(heldFor); ; {
 		within, cancel := context.WithTimeout(ctx, joins)
@@ -208,8 +209,9 @@ func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 	return j.claim(ctx, brings)
 }
 
-// claim assigns to this node any of its former slots that are still unassigned after the join.
-// Those are slots that it received after a first request whose response was lost.
+// claim assigns to this node any of its former slots that are still unassigned after the join. That
+// happens if the cluster accepted an earlier request whose response was lost, and the node was
+// given more slots before it retried. The cluster ignores the slots of a repeated request.
 func (j *Join) claim(ctx context.Context, brings []slots.Range) error {
 	ctx, cancel := context.WithTimeout(ctx, joins)
 	defer cancel()
@@ -238,7 +240,8 @@ func refusedForGood(err error) error {
 	return err
 }
 
-// restart is like begin for a node without keys, and deletes the old files immediately.
+// restart switches a node without keys to a new identity. Unlike begin, it deletes the old files
+// immediately, because they hold no data.
 func (j *Join) restart(next *datadir.Identity) error {
 	if err := j.begin(next); err != nil {
 		return err

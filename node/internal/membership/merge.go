@@ -40,7 +40,8 @@ import (
 // errClusterHasKeys means that a cluster cannot be dissolved.
 var errClusterHasKeys = nodeerr.ErrClusterHasKeys
 
-// mergeWith performs the next step of merging this node's cluster with the one that h describes.
+// mergeWith performs the next step of merging this node's cluster with the one that h describes. It
+// first tries to dissolve the cluster with the larger ID and, if that has keys, the other one.
 func (j *Join) mergeWith(ctx context.Context, to Invitation, h core.Hello, self slots.Node) error {
 	m := j.n.Map()
 	if !rules.OrFirst(m.Level).Has(rules.MergesClusters) || !rules.OrFirst(h.Level).Has(rules.MergesClusters) {
@@ -154,7 +155,8 @@ func (a *leftAhead) forget() {
 	a.nodes = nil
 }
 
-// gone reports whether all recorded nodes now belong to another cluster.
+// gone reports whether all recorded nodes now belong to another cluster. It recognizes that by
+// their refusal of a connection from this cluster.
 func (a *leftAhead) gone(ctx context.Context, n *core.Core) bool {
 	a.mu.Lock()
 	left := maps.Clone(a.nodes)

@@ -85,7 +85,10 @@ func (dp *Departures) serve(_ context.Context, from string, req []byte) ([]byte,
 		dp.underWay.Store(false)
 		return nil, errOther
 	}
-	if self.ID < from && dp.join.Met() != nil { // After underWay is set, which a new meeting checks.
+	// Two nodes that are both running CLUSTER MEET must not send each other away, so the one with
+	// the smaller ID refuses. This check comes after underWay is set, which pauses any later
+	// meeting.
+	if self.ID < from && dp.join.Met() != nil {
 		dp.underWay.Store(false)
 		return nil, errNotYet
 	}
@@ -164,7 +167,8 @@ func (dp *Departures) arrive(ctx context.Context, d departure) error {
 		return err
 	}
 	dp.master.Store(&d.Of)
-	// Another node may join this one, or the target cluster may itself be dissolved.
+	// Clear the flag, which would pause the meeting and block further departures. While this node
+	// waits, another node may join it, or the target cluster may itself be dissolved.
 	dp.underWay.Store(false)
 	select {
 	case <-m.done:

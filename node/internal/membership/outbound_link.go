@@ -23,7 +23,9 @@ func (sec *LinkSecurity) visitor(self slots.Node, addr string) (*peer.Mux, error
 	if sec.n.Clustered() {
 		o.Keys = sec.keys()
 	} else {
-		o.Keys = peer.NewKeyring(peer.NewKey(sec.n.Options.Protection.Secret)) // Deliberately slow.
+		// A standalone node has no keyring yet. Deriving a key is deliberately slow, so this is
+		// done only if necessary.
+		o.Keys = peer.NewKeyring(peer.NewKey(sec.n.Options.Protection.Secret))
 	}
 	if c := sec.n.Options.Protection.Certificates; c != nil {
 		host, _, _ := net.SplitHostPort(addr)

@@ -24,7 +24,8 @@ import (
 // The replica of a pair has no vote, so it cannot take over when its primary fails. In a graceful
 // shutdown, however, the primary stops accepting writes, waits until the replica has them all, and
 // permits it to take over on REPLICAOF NO ONE. After a restart, the primary must revoke that
-// permission before it serves, or there could be two primaries.
+// permission before it serves, or there could be two primaries. The code calls this replica the
+// successor, granting the permission "entrust", and revoking it "reclaim".
 //
 // Both nodes persist the permission, the primary first, so a crash causes at most one unnecessary
 // revocation. The primary does not simply hand over at every shutdown, because a Redis replica
@@ -39,8 +40,8 @@ type reclaimed struct {
 // successorLimit is how long a stopping primary waits for its replica to catch up.
 const successorLimit = 3 * time.Second
 
-// lastEntry returns the position of the first shard's last log entry, or zero if that is unknown or
-// the node does not use the shared log.
+// lastEntry returns the position of the last log entry of the pair's only shard, or zero if that is
+// unknown or the node does not use the shared log.
 func (r *Replication) lastEntry() (at datadir.Entrustment) {
 	w := r.replicas.SharedLog()
 	if w == nil {
@@ -81,6 +82,7 @@ func (r *Replication) FindSuccessor() *slots.Node {
 		switch {
 		case err != nil || len(answer) != 24: // The replica is stopping too.
 			return nil
+		// The answer has the replica's term, last index and applied index.
 		case binary.BigEndian.Uint64(answer[8:]) >= g.Status().LastIndex:
 			return found
 		}
@@ -148,7 +150,8 @@ func (r *Replication) serveEntrust(_ context.Context, from string, req []byte) (
 	return json.Marshal(r.n.Options.Dir)
 }
 
-// mayTakeOver reports whether this node may take over from its primary, which is stopped.
+// mayTakeOver reports whether this node may take over from its primary, which is stopped. The
+// permission is valid only while the log ends at the entry for which it was granted.
 func (r *Replication) mayTakeOver() bool {
 	at := r.n.Identity().Entrusted
 	return at != nil && *at == r.lastEntry()

@@ -242,8 +242,8 @@ func (rm *Removal) vacate(ctx context.Context, l *slots.Leave) error {
 	return nil
 }
 
-// isDrainedPlain reports whether a plain-mode node is fully drained: it has only a non-voting replica of
-// the first shard, for its own clients.
+// isDrainedPlain reports whether a plain-mode node is fully drained: it has only a non-voting
+// replica of the first shard, for its own clients.
 func (rm *Removal) isDrainedPlain(ctx context.Context, m *slots.Map, id string) bool {
 	g := rm.n.Replica(core.PlainGroup)
 	if rm.n.ClusterMode() || g == nil || !placement.HasOnlyFirstShard(m, id) ||
@@ -336,7 +336,8 @@ func (rm *Removal) beginAlone(id string, own []slots.Range) error {
 }
 
 // checkRemovable returns an error if a plain-mode server with several shards would have only two
-// nodes with data left. The shards after the first would then need both nodes for a majority.
+// nodes with data left. Such a pair must stay available while its replica is down, and only the
+// first shard guarantees that.
 func (rm *Removal) checkRemovable(m *slots.Map, id string) error {
 	if node := m.Nodes[id]; m.Sharded() && node != nil && !node.Witness && !node.Leaving && m.DataNodes(id) == 2 {
 		return errors.New(migration.PairHasOneShard + `. Add another node first, or merge the shards with "quorate cluster shards 1"`)

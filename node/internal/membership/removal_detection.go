@@ -15,6 +15,8 @@ import (
 // removed. If so, its replicas no longer vote, and clients get an explanatory error. CLUSTER RESET
 // turns it into a new node that can rejoin.
 
+// serveGone implements core.SvcGone. The reply is 1 if the calling node was removed, and 0
+// otherwise.
 func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
 	if slices.Contains(rm.n.Map().Gone, from) {
 		return append(dst, 1)
@@ -52,9 +54,11 @@ func (rm *Removal) CheckRemoved(since time.Time) {
 		if self != nil {
 			rm.leaves.Store(self.Leaving && !self.Stays && !self.Failed)
 		}
+		// A plain-mode node stays out only if it was running when it was removed. Otherwise, it
+		// rejoins (see removedFile).
 		if gone = gone && rm.takenOut(id); !gone && self != nil && rm.leaves.Load() {
-			// No peer would notify this node, and its clients would read stale data. Only one check
-			// runs at a time.
+			// This node is being removed. No peer will tell it when that is complete, and its
+			// clients would read stale data, so it asks. Only one such check runs at a time.
 			rm.n.Spawn(rm.RejoinIfRemoved)
 		}
 	}
@@ -79,6 +83,7 @@ func (rm *Removal) takenOut(id string) bool {
 	return err == nil && string(text) == id
 }
 
+// noteGone makes this node stop serving, because it was removed under the given ID.
 func (rm *Removal) noteGone(id string) {
 	if !rm.n.ClusterMode() && !rm.n.Removed() {
 		known := rm.othersKnown()

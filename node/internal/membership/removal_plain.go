@@ -21,9 +21,9 @@ import (
 // leaders then demote it, the shard's leader removes its replica, and the control leader removes it
 // from the map. Each acts on the current state, so the removal survives any failure.
 //
-// A node that was removed while it was down learns that from its peers and rejoins as a new node.
-// Its peers hold every acknowledged write, because a majority of its own configuration removed its
-// vote.
+// A node that was removed while it was down learns that from its peers and rejoins as a new node,
+// which discards its data. That is safe: its peers hold every acknowledged write, because a
+// majority of its own configuration removed its vote.
 
 var (
 	// ErrNodeThere means that a node cannot be removed because it is reachable.
@@ -133,8 +133,9 @@ type memberRemoval struct {
 	found  chan struct{}
 }
 
-// RejoinIfRemoved checks whether this node, which has no leader, was removed while it was down. If
-// so, it rejoins as a new node of the same kind.
+// RejoinIfRemoved asks the peers whether this node was removed. It is called while the node has no
+// leader or is leaving. A node that was removed while it was down rejoins as a new node of the same
+// kind, unless its process is configured to exit. One that was running stops serving.
 func (rm *Removal) RejoinIfRemoved() {
 	if !rm.n.PlainCluster() || !rm.memberRemoval.asking.CompareAndSwap(false, true) {
 		return
@@ -157,8 +158,8 @@ func (rm *Removal) RejoinIfRemoved() {
 		rm.memberRemoval.once.Do(func() { close(rm.memberRemoval.found) })
 		return
 	}
-	// A node that is not configured as clustered rejoins as a replica, because another node has led
-	// in the meantime.
+	// A node that has no quorate-initial-nodes (Options.Cluster) rejoins in the role of a replica,
+	// even if it was the primary, because another node has led in the meantime.
 	if err := rm.join.joinAnew(ctx, rm.n.AdvertisedCluster(), slices.Collect(maps.Values(rm.othersKnown())), !rm.n.Options.Cluster); err != nil && !rm.n.Stopping() {
 		rm.n.Log.Warn("the other nodes have not accepted this node yet", "reason", err)
 	}

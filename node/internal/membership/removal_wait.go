@@ -56,8 +56,8 @@ func Unsettled(s *placement.State, removed string) string {
 				votes++
 			}
 		}
-		// These groups span all nodes. They need an odd number of voters, and none may be down
-		// while a learner could replace it.
+		// The control group (0) and the first shard (1) have replicas on all nodes. They need an
+		// odd number of voters, and none may be down while a learner could replace it.
 		if g.ID <= core.PlainGroup && (votes%2 == 0 || lost > 0 && spare > 0) {
 			return fmt.Sprintf("the voters of shard %d are being reassigned", g.ID)
 		}

@@ -67,7 +67,8 @@ func NewReplacement(n core.MapWriter, addresses replacementAddresses,
 // A node that has lost its disk starts as a new node. If its configuration lists no peers, as after
 // CLUSTER MEET, it would create its own cluster, and clients that know its address would write
 // there. To prevent that, members probe the addresses of the members that they are not connected
-// to. A probe names the missing member.
+// to. A probe names the missing member. The code also calls a probe a "call", and the probed
+// address a "place".
 //
 //   - A new node waits briefly for probes before it creates a cluster (see replacement_join.go). If
 //     it receives one, it joins and replaces the member by the rules in slots/address.go.
@@ -187,7 +188,8 @@ func (r *Replacement) ProbeMissing(m *slots.Map) (often bool) {
 			return false
 		}
 	case c.Serving() != 0 || m.Cluster == "":
-		// Without a leader, every node probes at the leader's rate.
+		// The leader probes at the fast rate, and so does a node that has no slot map because it
+		// has not heard from a leader yet.
 		every = leaderCalls
 	}
 	places := r.vacantPlaces(m)
@@ -268,8 +270,8 @@ func (r *Replacement) vacantPlaces(m *slots.Map) []probeTarget {
 	if self := m.Nodes[r.n.ID()]; self == nil || isLoopback(self.Host) {
 		return out
 	}
-	// A formerly single node may still be listed with a loopback address, which means a different
-	// host here.
+	// A node that started alone may still be listed with a loopback address. A probe to that
+	// address would reach this machine instead of that node's.
 	return slices.DeleteFunc(out, func(p probeTarget) bool { host, _, _ := net.SplitHostPort(p.Addr); return isLoopback(host) })
 }
 
@@ -402,12 +404,14 @@ func (r *Replacement) serveProbe(_ context.Context, _ string, req []byte) ([]byt
 	cluster, m, older := r.n.CurrentCluster(), r.n.Map(), r.Supersedes()
 	switch {
 	case call.Cluster == cluster, slices.Contains(older, call.Cluster), r.n.IsSuperseded():
+		// Nothing changes here. A sender in a superseded cluster learns that from the response.
 	case cluster != "" && slices.Contains(call.Supersedes, cluster):
 		r.n.Spawn(func() { r.displace(&core.Supersession{Cluster: call.Cluster, At: call.Clients, Superseded: true}) })
 	case !r.n.ClusterMode() || !r.isAtPlace(call.Place):
 	case cluster == "":
 		r.hearCall(call)
 	case call.Majority && len(m.Nodes) == 1 && !m.Claimed:
+		// The probe is late: this node has created its own cluster, but was assigned no slots.
 		r.n.Spawn(func() { r.yieldToProbe(call) })
 	}
 	self := r.knownTo(call.At)

@@ -169,7 +169,9 @@ func (r *Replacement) yieldToProbe(call probeRequest) {
 	}
 	if err != nil && !r.n.Stopping() {
 		r.n.Log.Warn("a cluster is missing a member at this node's address, but this node cannot join it", "cluster", call.Cluster, "caller", call.At, "reason", err)
-		if !errors.Is(err, errUnclear) { // A client's write during the delay would prevent the join.
+		// Delay the next attempt, unless the cluster may already have added this node. In that
+		// case, a client's write during the delay would prevent it from completing the join.
+		if !errors.Is(err, errUnclear) {
 			v.deny()
 		}
 	}

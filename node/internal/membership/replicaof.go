@@ -15,7 +15,7 @@ import (
 // acknowledged write is lost and there are never two primaries.
 //
 // A learner is promoted to voter first. The leader does that in its normal reconciliation
-// (Placement.ReconcileVoters) once it knows the designated successor.
+// (Placement.ReconcileVoters) once a request has named that learner as the next leader.
 
 // Outside calls f while preventing changes of membership. If this node belongs to the given
 // cluster, it returns ErrMember instead.
@@ -70,8 +70,9 @@ func (r *Replication) Lead(ctx context.Context) error {
 	return r.beReplica(ctx, false)
 }
 
-// leadsAll reports whether this node leads and no longer depends on the old primary. In a pair, the
-// control group must move too.
+// leadsAll reports whether this node leads and no longer depends on the old primary. In a pair of
+// nodes, the control group (the Raft group that stores the slot map) has only one voter, so this
+// node must lead that group too.
 func (r *Replication) leadsAll() bool {
 	c := r.n.Control()
 	if r.forwarder.Here() == nil || c == nil {

@@ -93,8 +93,8 @@ func (r *Replication) IsReplica() bool {
 }
 
 // Cut reports whether this replica has lost its primary, so that clients can get only its local
-// data. It is false for a replica that has just joined, which has no data yet: keys that clients
-// have just read would vanish.
+// data. It is false for a replica that has just joined and has no data yet. If that replica
+// answered locally, keys that its clients have just read would vanish.
 func (r *Replication) Cut() bool {
 	f := r.forwarder.Group()
 	if f == nil || f.Leader() != nil || !r.IsReplica() {
@@ -176,7 +176,8 @@ func (r *Replication) Connected() (count int) {
 // Upstream describes the link to the primary. It returns false if this node reports itself as a
 // primary.
 func (r *Replication) Upstream() (u core.Upstream, ok bool) {
-	// A second primary would confuse discovery.
+	// A removed node reports itself as a replica of the last known leader. Otherwise, a client or
+	// Sentinel that looks for the primary would find two.
 	if m := r.n.Map(); r.n.Removed() && !r.n.ClusterMode() {
 		if g := m.Groups[core.PlainGroup]; g != nil {
 			u.Primary = m.Nodes[g.Leader]
@@ -248,7 +249,7 @@ func (r *Replication) Replicas() (all []Replica) {
 	return all
 }
 
-// Applied returns the applied index of the first shard in plain mode.
+// Applied returns the applied index of the first shard, which every plain-mode node has.
 func (r *Replication) Applied() uint64 {
 	if g := r.n.Groups()[core.PlainGroup]; g != nil && !r.n.ClusterMode() {
 		return g.Status().Applied
