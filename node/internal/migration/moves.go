@@ -33,7 +33,10 @@ func NewMoves(n core.MapWriter, leaders *core.Leaders, steps *ActiveSteps) Moves
 // Migrations (slots.Move) are stored in the slot map. The leader of each source shard moves its
 // slots in steps, alternating between migrations. A migration therefore survives the failure of any
 // node and needs no coordinator. A ticket identifies one attempt to import slots into the target
-// shard.
+// shard. Empty slots can also change their shard in a single step, without a migration in the map.
+//
+// Each shard also records in its own log which slots it owns. Its leader reconciles that record
+// with the map (ownership.go), and the shard is settled when no such work is left.
 
 const (
 	tendFor     = 30 * time.Second // Timeout for reconciling a shard against one map.
@@ -296,7 +299,9 @@ func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv
 	if line := p.line(mvs.n.Map().MoveOf(mv.ID)); line != nil {
 		mvs.n.Log.Info("slots moved", append([]any{"move", mv.ID, "from", group, "to", mv.To}, line...)...)
 	}
-	// tend deletes this step's keys during the next step. Only those of earlier steps must be gone now.
+	// Delete the keys that have left this shard. With the map from before this step, that covers
+	// only earlier steps, and tend deletes this step's keys while the next step runs. If memory is
+	// short or maxmemory is set, use the new map, so that they are all gone before more are copied.
 	if !headroom.Ample() || g.Eviction.Bounded() {
 		m = mvs.n.Map()
 	}

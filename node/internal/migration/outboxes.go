@@ -31,8 +31,9 @@ func undelivered(g *store.Group) map[uint64]capture.Cursor {
 	return last
 }
 
-// drainOutboxes waits until the changes captured so far are delivered, if the step takes the shard's
-// last slots. A shard without slots can be removed at any time, together with its node.
+// drainOutboxes waits until the changes captured so far are delivered, if the step takes the
+// shard's last slots. A shard without slots can be removed at any time, together with its node. A
+// step that only unassigns the slots does not wait.
 func (s *migrationStep) drainOutboxes(ctx context.Context) error {
 	goals := undelivered(s.g)
 	drained := func() (done bool) {

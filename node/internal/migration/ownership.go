@@ -64,6 +64,9 @@ func (mvs *Moves) settle(ctx context.Context, g *store.Group, group uint32) erro
 		return nil
 	}
 	for {
+		// Incrementing the shard's guard makes the control group reject any change of owner that
+		// was prepared earlier. From the returned epoch (a version of the map) on, the map
+		// therefore shows for certain who owns the sealed slots.
 		epoch, err := mvs.n.ProposeEpoch(ctx, slots.Change{Guard: group})
 		if err == nil {
 			if !mvs.knows(ctx, epoch) {
@@ -81,8 +84,8 @@ func (mvs *Moves) settle(ctx context.Context, g *store.Group, group uint32) erro
 // fenceRetryDelay is the delay between attempts to fence off a handover.
 const fenceRetryDelay = 10 * time.Millisecond
 
-// own proposes the shard's slots from the map. If sealed is not 0, it also lifts that seal, whose
-// outcome the map must already show.
+// own proposes the shard's slots from the map. If sealed is not 0, it is the log index of a seal,
+// which own also lifts. The map must then already show whether the sealed slots have a new owner.
 func (mvs *Moves) own(g *store.Group, group uint32, sealed uint64) error {
 	want, epoch := SlotsOf(mvs.n.Map(), group)
 	if want == nil {
@@ -136,7 +139,8 @@ func (mvs *Moves) overdue(ctx context.Context, m *slots.Map, ticket string) bool
 		// An old map may predate the migration.
 		return mv != nil && mv.Ended != 0 || mv == nil && mvs.n.MapIsNewest(ctx, m)
 	}
-	// Empty slots arrive quickly, or under a new ticket.
+	// The ticket is for empty slots, so no migration in the map tells whether it is still needed.
+	// Such a step is short, and a retry uses a new ticket, so an old one has been abandoned.
 	return mvs.settledGroups.readyFor(ticket) > idleFor
 }
 

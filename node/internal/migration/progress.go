@@ -164,11 +164,13 @@ func (mvs *Moves) movesHere() map[string]MoveProgress {
 	return out
 }
 
-// remaining returns the keys that a shard has still to move, and the estimated bytes of their chunks.
+// remaining returns the keys that a shard has still to move, and estimates the bytes to send for
+// them. It uses the average of the keys moved so far or, until there are enough of those, the
+// shard's memory usage per key.
 func remaining(m *slots.Map, g *store.Group, mv *slots.Move) (p MoveProgress) {
 	const (
 		sample       = 1000 // Keys.
-		onlyInMemory = 48   // Bytes of a key.
+		onlyInMemory = 48   // Bytes of a key's memory usage that are not sent.
 	)
 	set, group := setOf(mv.Slots), g.ID()
 	for slot := range m.Slots {

@@ -39,7 +39,8 @@ func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []s
 	if err := s.n.ProposeUntil(ctx, slots.Change{Shards: want}, known); err != nil {
 		return nil, err
 	}
-	// Otherwise, no slots had to move.
+	// Wait until the local map lists the migrations. If even the newest map has none, no slots had
+	// to move, which is not an error.
 	if !known(s.n.Map()) && !s.n.NewestHas(ctx, known) && (ctx.Err() != nil || s.n.Stopping()) {
 		return nil, errors.New("TRYAGAIN the server is changing its shards, and this node does not have the new slot map yet")
 	}
@@ -155,7 +156,9 @@ func (mvs *Moves) dissolve(ctx context.Context, m *slots.Map, g *store.Group) (l
 	if idle := needless(g.ID()); mvs.settledGroups.idleFor(g.ID(), idle) < dissolveAfter || !idle {
 		return idle
 	}
-	// Other shards would never learn the outcome of their transactions, or get its captured changes.
+	// Keep the shard while it has pending write-backs (Debts) or key locks (Loans) of cross-shard
+	// transactions, or undelivered changes of a capture (CHANGES). Otherwise, other shards would
+	// never learn the outcome of those transactions, or get those changes.
 	if len(g.Participant.Debts())+len(g.Participant.Loans())+len(undelivered(g)) > 0 {
 		return true
 	}

@@ -16,10 +16,10 @@ import (
 // redis-cli sends it for thousands of slots in sequence, to every primary. With a round through the
 // logs of three groups for each slot, moving a quarter of the slots would take a minute.
 //
-// A command that continues a sequence, with a later slot for the same node, is therefore
-// acknowledged when it is queued. Queued slots move in batches at most a second later, and remain
-// available at their old owner until then. Queries of the cluster state wait until the queue is
-// empty. If a batch fails, the next command of the sequence returns the error.
+// A command that continues a sequence (a "row" in the code), with a later slot for the same node,
+// is therefore acknowledged when it is queued. Queued slots move in batches at most a second later,
+// and remain available at their old owner until then. Queries of the cluster state wait until the
+// queue is empty. If a batch fails, the next command of the sequence returns the error.
 
 // assigning is the queue of pending slot assignments.
 type assigning struct {
@@ -42,7 +42,8 @@ type assigning struct {
 const (
 	assignFor = time.Hour        // Timeout of an assignment, which may move many keys.
 	stuckFor  = 15 * time.Second // An assignment fails after this long without progress.
-	// Head start for the slots' owner, which gets the same command from redis-cli.
+	// How long a node leaves the move to the slots' owner, which gets the same command from
+	// redis-cli.
 	ownerFirst = 300 * time.Millisecond
 	mayLag     = time.Second            // Maximum lag behind the acknowledgments.
 	gather     = 500 * time.Millisecond // Maximum time to collect a batch.
@@ -105,6 +106,8 @@ func (a *assigning) want(ctx context.Context, slot int, id string, start func() 
 			return core.ErrStopping
 		}
 	}
+	// A command that starts a sequence waits until its slot has moved. One that continues a
+	// sequence waits only for the running batch, and only if that has taken longer than mayLag.
 	for late := time.Since(a.began) > mayLag; a.through != nil && (late || !follows && a.wanted[slot]+a.now[slot] != ""); late = false {
 		through := a.through
 		a.mu.Unlock()
@@ -308,7 +311,8 @@ func (s *Slots) assign(ctx context.Context, id string, wanted *fsm.SlotSet, awai
 	}
 }
 
-// makeHome creates a shard for a node.
+// makeHome creates a shard with the node as its preferred primary. Slots are assigned to shards, so
+// a node needs such a shard (its home) to receive any.
 func (s *Slots) makeHome(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, stuckFor)
 	defer cancel()

@@ -17,6 +17,8 @@ import (
 // differ. Such queries therefore wait until no node has pending assignments and the local slot map
 // is as new as any other node's.
 
+// serveAssigned implements core.SvcAssigned. The reply is the version of the local slot map (8
+// bytes), and then a byte that is 1 if this node has pending assignments.
 func (s *Slots) serveAssigned(_ string, _, dst []byte) []byte {
 	waits := byte(0)
 	if s.assigning.wait() != nil {
@@ -63,7 +65,8 @@ const (
 func (s *Slots) AwaitAgreement(atMost time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), atMost)
 	defer cancel()
-	// The other nodes already list this one.
+	// A node that is joining a cluster still has its old map, although the others may already list
+	// it.
 	s.n.WaitUntil(ctx, func() bool { return !s.join.IsJoining() })
 	s.AwaitAssigned(atMost)
 	var newest atomic.Uint64

@@ -24,9 +24,13 @@ import (
 
 // In a migration step, a shard's leader moves a set of slots and their keys to another shard
 // (slots/shift.go describes the protocol). It copies the keys while clients use them, and then
-// recopies changed keys until few remain. Client commands wait only for the handover: the seal in
-// the source log, the last keys, the change of the map, and the entry with which the target takes
-// ownership. A slot is never in two places, so clients see MOVED but never ASK.
+// recopies changed keys until few remain. Client commands wait only for the handover: the source
+// seals the slots (stops serving them) with an entry in its log, it sends the last keys, the slot
+// map records the new owner, and the target takes ownership in its log. A slot is never served by
+// two shards, so clients see MOVED but never ASK.
+//
+// Each attempt has an ID, called a ticket, by which the target tells its chunks of keys from those
+// of other attempts.
 
 const (
 	pieceBytes  = 256 << 10       // Chunk size. Each chunk delays the target's clients.
@@ -173,7 +177,8 @@ func (s *migrationStep) run(ctx context.Context) error {
 	if err := mvs.settle(ctx, s.g, s.from); err != nil {
 		return err
 	}
-	if restoring, _ := s.g.Restoring(); restoring { // It would have to start again.
+	// An atomic restore would have to start again if slots moved while it runs.
+	if restoring, _ := s.g.Restoring(); restoring {
 		return errors.New("TRYAGAIN a restore is in progress")
 	}
 	if err := s.name(); err != nil {
@@ -272,7 +277,9 @@ func (s *migrationStep) name() error {
 }
 
 // needsMove reports whether a slot has data that must not be left behind when it goes to the shard
-// to. The last token of its leases moves with it, but does not keep it from being unassigned.
+// to. That includes hidden keys, such as the last fencing token of the slot's leases. If to is 0,
+// the slot is only being unassigned, and that token and the catalog of indexes and captures do not
+// count.
 func needsMove(m *fsm.Machine, slot uint16, to uint32) bool {
 	if to == 0 {
 		return m.Transfer.Occupied(slot)
@@ -361,8 +368,8 @@ func (s *migrationStep) sendAndRest(ctx context.Context, next func([]byte, int) 
 	return more, err
 }
 
-// send sends one chunk, which may have no keys. Each chunk also carries the time up to which
-// clients have seen keys expire.
+// send sends one chunk, which may have no keys. Each chunk also carries the source shard's time, so
+// that a key which has expired here cannot reappear at a target whose clock is behind.
 func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte, int, bool, error)) (more bool, err error) {
 	b := appendIntoHead(s.buffer[:0], s.to, s.ticket, s.pieces+1)
 	head, keys := len(b), 0
@@ -422,7 +429,10 @@ func (s *migrationStep) handOver(ctx context.Context) error {
 	if mg == nil {
 		return fmt.Errorf("shard %d no longer exists", s.from)
 	}
-	guard := mg.Guard // Read the guard before sealing, because lifting the seal increments it.
+	// The map accepts the change of owner only while the shard's guard, a counter, still has this
+	// value. A leader that cancels the handover increments it before it lifts the seal. If the
+	// guard were read after sealing, a canceled handover could see the new value and still commit.
+	guard := mg.Guard
 	if err := s.g.Propose(&fsm.Unit{Ops: fsm.Seal(&s.set)}); err != nil {
 		return err
 	}

@@ -20,7 +20,8 @@ import (
 // This file handles the requests that shard leaders exchange during a migration step, which moves a
 // set of slots to another shard (step.go). The source asks the target to prepare (take), sends it
 // the keys in chunks (into), and finally tells it to serve the slots (own). A ticket identifies the
-// attempt, so that the target can refuse the chunks of an earlier one.
+// attempt, so that the target can refuse the chunks of an earlier one. A node can also ask the
+// source to give up slots without copying keys (give).
 
 type takeRequest struct {
 	Group  uint32        `json:"group"`
@@ -89,10 +90,12 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 	return nil, ctx.Err()
 }
 
-// takeLibraries copies the source's function libraries to a shard. In plain mode, all shards have
-// the same libraries, so one that serves slots already has them. In cluster mode, clients load them
-// on each primary, so only a shard without any receives them. So does one without slots if the
-// source was restored, because a restore omits such shards.
+// takeLibraries copies the source's function libraries to a shard that needs them. In plain mode,
+// all shards have the same libraries, so one that serves slots already has them. In cluster mode,
+// clients load them on each primary, so only a shard without any libraries receives them.
+//
+// In either mode, a shard without slots also receives them if an atomic restore has replaced the
+// source's data (restored), because a restore omits such shards.
 func (mvs *Moves) takeLibraries(g *store.Group, codes []string, restored bool) error {
 	var steps []fsm.Op
 	g.View(func(m *fsm.Machine) {
@@ -121,7 +124,9 @@ func proposeAll(g *store.Group, ops []fsm.Op) error {
 	return nil
 }
 
-// appendIntoHead appends the header of a core.SvcInto request.
+// appendIntoHead appends the header of a core.SvcInto request: the target shard (4 bytes), the
+// source's time (8 bytes, filled in later), the chunk number (8 bytes), the ticket's length (1
+// byte) and the ticket. The keys follow.
 func appendIntoHead(dst []byte, group uint32, ticket string, piece uint64) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, group)
 	dst = binary.BigEndian.AppendUint64(dst, 0)
@@ -173,7 +178,9 @@ func (mvs *Moves) serveOwn(ctx context.Context, _ string, req []byte) ([]byte, e
 	return nil, mvs.settleSlots(ctx, g, r.Group) // A later epoch may have added more slots.
 }
 
-// serveGive implements core.SvcGive.
+// serveGive implements core.SvcGive. It gives up those of the slots that need no migration, and
+// replies with the others, which stay because they have keys. Slots that are being unassigned may
+// keep their keys, unless Empty is set.
 func (mvs *Moves) serveGive(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var r GiveRequest
 	if err := json.Unmarshal(req, &r); err != nil {

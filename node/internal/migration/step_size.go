@@ -24,7 +24,8 @@ const (
 	partShare, partKeys, mostPartKeys = 48, 50_000, 250_000
 )
 
-// stepBudget returns the bytes of all concurrent steps on a node. A limit of zero means none.
+// stepBudget returns how many bytes all concurrent steps on a node may copy. used is the node's
+// memory usage, and limit is maxmemory, or zero if there is none.
 func stepBudget(used, limit int64) int64 {
 	const dataShare, negligible, limitShare = 16, 4 << 20, 128
 	budget := max(used/dataShare, negligible)
@@ -70,7 +71,8 @@ type stepPlan struct {
 	bytes      int64 // What is left of the budget.
 }
 
-// extend adds slots for as long as writes may wait, and reports whether more may fit.
+// extend adds slots to the plan, and reports whether more may fit. It blocks the shard's writes, so
+// it returns after about keysAtOnce keys. The first slot is always chosen, whatever its size.
 func (p *stepPlan) extend(m *fsm.Machine) (more bool) {
 	const keysAtOnce = 8192
 	ks := m.Keyspace()

@@ -91,8 +91,8 @@ func (s *Swaps) carryOutSwap(ctx context.Context, m *slots.Map) error {
 }
 
 // serveSwap implements core.SvcSwap. A late request is harmless: either the map no longer has the
-// swap, or the shard has already applied it. A shard created after the swap is not in any older
-// map.
+// swap, or the shard has already applied it. A shard that was created after the swap has no record
+// of it, but its leader's map is then new enough to show that the swap is over.
 func (s *Swaps) serveSwap(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var r swapRequest
 	if err := json.Unmarshal(req, &r); err != nil {
