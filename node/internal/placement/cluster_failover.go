@@ -20,8 +20,8 @@ import (
 // afterwards.
 const takeoverWait = time.Second
 
-// copiedWithin is how long the caller first waits for the replica to sync. Clients can discover it
-// earlier through nodes that do not know its progress.
+// copiedWithin is how long the caller first waits for the replica to sync. A client can find a
+// replica that is still syncing, because nodes that do not know its progress already list it.
 const copiedWithin = 10 * time.Second
 
 // ErrNotCopied means that a replica cannot replace its primary because it has not synced yet.
@@ -67,7 +67,8 @@ func (ld *Leadership) TakeOver(ctx context.Context) error {
 	return nil
 }
 
-// votesIn reports whether this node is a voter of a shard.
+// votesIn reports whether this node is a voter of a shard. A new replica gets its vote only after
+// it has synced.
 func (ld *Leadership) votesIn(group uint32) bool {
 	votes, known := ld.votes(group, ld.n.ID())
 	return votes && known
@@ -80,7 +81,7 @@ func (ld *Leadership) votes(group uint32, node string) (votes, known bool) {
 	if g == nil {
 		return false, false
 	}
-	life := 0 // An earlier replica of the node may still be a member.
+	life := 0 // Use the node's newest replica (incarnation): an old one may still be a member.
 	for _, s := range g.Members() {
 		if l := slots.LifeOf(string(s.ID)); slots.NodeOf(string(s.ID)) == node && l > life {
 			life, votes = l, s.Suffrage == raft.Voter

@@ -12,7 +12,7 @@
 //
 // [Health] tracks reachability and disks, [Memory] divides maxmemory among shards, and [Status]
 // reports to operators. They are in this package, and not in one for monitoring, because one
-// periodic report to the control leader carries redundancy, disk states and memory shares, and
-// placement both sends it and acts on it. Only a shard's leader uses its memory share, and its
-// decisions are replicated through the log.
+// periodic report to the control leader carries redundancy, disk states and each shard's memory
+// limit (its share), and placement both sends it and acts on it. Only a shard's leader uses its
+// memory share, and its decisions are replicated through the log.
 package placement

@@ -11,9 +11,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A node is leaving while an operator drains it or removes it from the cluster. Before it loses its
-// replicas, it gives up its leaderships and its vote in the control group, the Raft group that
-// stores the slot map. Its departure then leaves no group without a leader or a majority.
+// A node is leaving while an operator drains it or removes it from the cluster. It gives up its
+// leaderships before it loses its replicas. Before it is removed, it also gives up its vote in the
+// control group, the Raft group that stores the slot map. Its departure then leaves no group
+// without a leader or a majority.
 
 // controlNodes returns the final members of the control group: all nodes except those about to be
 // removed. Those must leave the group before they leave the map, or the group could still depend on

@@ -12,14 +12,16 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file implements FAILOVER in plain mode. The node that receives the command asks the leader
-// to transfer leadership. Redis can force a failover to a replica that lacks writes. Here, only an
-// up-to-date replica can become leader, so a failover that times out is abandoned.
+// This file implements FAILOVER in plain mode, where the server's primary is the leader of the
+// first shard (core.PlainGroup). The node that receives the command asks the leader to transfer
+// leadership. Redis can force a failover to a replica that lacks writes. Here, only an up-to-date
+// replica can become leader, so a failover that times out is abandoned.
 
 // leadRequest names the next leader. An empty Node means any eligible node.
 type leadRequest struct {
 	Node string `json:"node"`
-	// After, if not 0, is also satisfied if Node led in a later term and has since stepped down.
+	// If After is not 0, the request also succeeds if Node has led in a term above After, even if
+	// it has stepped down since.
 	After uint64 `json:"after,omitempty"`
 }
 
@@ -103,7 +105,8 @@ func (ld *Leadership) AbortFailover() bool {
 	return a != nil
 }
 
-// errOutdated ends a failover whose target would otherwise take over whenever it returns.
+// errOutdated ends a failover if there was an election while its target was unreachable. Otherwise,
+// the target would take over from the new leader whenever it returns.
 var errOutdated = errors.New("the primary changed while the target was unreachable")
 
 // transfer returns a function that makes one attempt to transfer leadership. It is called until it

@@ -25,7 +25,9 @@ type FailureDetector struct {
 	seen    map[string]time.Time // When each node last responded.
 	greeted map[string]time.Time // When each node was last pinged.
 	polled  core.Rotation        // When peers were last asked about each failed node.
-	// Map version of each shard's last placement change; the default is first.
+	// The map version of each shard's last placement change. Reports that refer to older versions
+	// are ignored. For a shard that is not in placed, first applies: the version at which this node
+	// became control leader.
 	placed map[uint32]uint64
 	first  uint64
 	since  time.Time // When this node became control leader, or zero.
@@ -154,7 +156,8 @@ func (w *FailureDetector) pollsAgain(id string) bool {
 	return len(w.polled.Next([]string{id}, 1, func(string) time.Duration { return pollEvery })) > 0
 }
 
-// fewestReplicas returns the live non-member with the fewest replicas, or "".
+// fewestReplicas returns the live node with the fewest replicas among those that have never been
+// members of g, or "".
 func fewestReplicas(m *slots.Map, g *slots.Group) string {
 	load := map[string]int{}
 	for _, other := range m.Groups {

@@ -33,9 +33,9 @@ type room struct {
 	shed   map[uint32]time.Time // Last transfer of each group. Owned by the reconcile loop.
 }
 
-// learn stores the disk states from the control leader. Unless whole is set, it keeps earlier
-// entries, because a new leader of an older release may not have heard from all nodes yet. Only
-// RedundancyLoop calls it.
+// learn stores the disk states from the control leader. If whole is set, disks lists all full
+// disks. Otherwise, the leader runs an older release and omits the nodes that it has not heard from
+// yet, so their earlier entries are kept. Only RedundancyLoop calls it.
 func (r *room) learn(disks map[string]store.Shortage, whole bool) {
 	all := map[string]store.Shortage{}
 	if before := r.others.Load(); before != nil && !whole {
@@ -57,7 +57,8 @@ const (
 	knownAfter = 3 * core.ReconcileInterval
 )
 
-// lookForRoom measures and records the state of the local disk.
+// lookForRoom measures and records the state of the local disk. A full disk keeps counting as full
+// until it has had ample space for roomFor.
 func (h *Health) lookForRoom() store.Shortage {
 	if h.n.Disk == nil {
 		return store.Enough
@@ -120,8 +121,9 @@ func (h *Health) TransferIfDiskFull(ctx context.Context, m *slots.Map) {
 	}
 }
 
-// majorityShortage returns the disk state of the best majority of a group's reachable voters. If no
-// majority is reachable, disk space is not what blocks writes.
+// majorityShortage returns the disk state that limits a group's writes. It forms a majority from
+// the reachable voters with the most space, and returns the worst state among them. If no majority
+// is reachable, it returns store.Enough, because disk space is not what blocks writes.
 func (h *Health) majorityShortage(r *store.Replica) store.Shortage {
 	voters, reached := 0, []store.Shortage{}
 	for _, s := range r.Members() {
@@ -136,7 +138,7 @@ func (h *Health) majorityShortage(r *store.Replica) store.Shortage {
 	return majorityShortage(voters, reached)
 }
 
-// majorityShortage returns the disk state of the best majority among the reached voters.
+// majorityShortage is like the method, given the number of voters and the states of those reached.
 func majorityShortage(voters int, reached []store.Shortage) store.Shortage {
 	need := voters/2 + 1
 	if len(reached) < need {

@@ -39,11 +39,11 @@ func (h *Health) RegisterServices() {
 	h.n.Mux.HandleInline(core.SvcWriteTime, h.serveWriteTime)
 }
 
-// The control leader decides which nodes have failed. It pings them continuously, because a machine
-// that loses power closes no connections. A silent node may be alive behind a broken link. Clients
-// should then still be sent to it, and it should not be replaced. The leader therefore also asks
-// other nodes, and as in Redis, a node has failed only if most live nodes cannot reach it. In a
-// large cluster, it asks a sample.
+// The control leader, which leads the Raft group that stores the slot map, decides which nodes have
+// failed. It pings them continuously, because a machine that loses power closes no connections. A
+// silent node may be alive behind a broken link. Clients should then still be sent to it, and it
+// should not be replaced. The leader therefore also asks other nodes, and as in Redis, a node has
+// failed only if most live nodes cannot reach it. In a large cluster, it asks a sample.
 
 // lastContacts records which nodes have reached which, and when. The zero value is ready to use,
 // and it is safe for concurrent use.
@@ -140,7 +140,9 @@ func (h *Health) IsCutOff() bool { return h.cutOff.Load() }
 // removes the override.
 func (h *Health) Tolerate(within time.Duration) { h.n.SetFailoverTimeout(within) }
 
-// serveLeading runs on the connection's read loop and must not block.
+// serveLeading implements core.SvcLeading. The request is a group ID (4 bytes), and the reply is 1
+// if this node leads that group, and 0 otherwise. It runs on the connection's read loop and must
+// not block.
 func (h *Health) serveLeading(_ string, req, dst []byte) []byte {
 	if len(req) == 4 {
 		if r := h.n.Replica(binary.BigEndian.Uint32(req)); r != nil && r.Leading() {

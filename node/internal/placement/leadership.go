@@ -85,9 +85,9 @@ func (ld *Leadership) Announce(ctx context.Context, g *store.Group) {
 	}
 }
 
-// PlainLeader returns the node that leads the first shard and accepts writes, or "". Raft reports a
-// leader as soon as it is elected, but it serves and announces itself only after a majority has
-// responded again.
+// PlainLeader returns the primary of a plain-mode server, which is the node that leads its first
+// shard and accepts writes, or "". Raft reports a leader as soon as it is elected, but it serves
+// and announces itself only after a majority has responded again.
 func (ld *Leadership) PlainLeader() string {
 	r := ld.n.Replica(core.PlainGroup)
 	if r == nil {

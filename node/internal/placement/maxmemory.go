@@ -17,12 +17,14 @@ import (
 //
 // Only the leader's decisions are in the log. Replicas would diverge if each decided for itself.
 //
-// Below rules.NodeMemory, maxmemory limits each shard. If the meaning changed with the level, a
-// node with three shards would lose two thirds of its keys. Nodes therefore report whether they
-// started with existing replicas. If one did, raising the level sets slots.Map.GroupMemory, which
-// keeps the old meaning until CONFIG SET changes maxmemory. The flag marks the old meaning so that
-// new clusters never need it, whatever their initial level. An empty keyspace would not identify a
-// new cluster, because clients may write before the level rises.
+// Below the feature level rules.NodeMemory, maxmemory limits each shard. If the meaning changed
+// with the level, a node with three shards would lose two thirds of its keys. Nodes therefore
+// report whether they started with existing replicas. If one did, raising the level sets
+// slots.Map.GroupMemory, which keeps the old meaning until CONFIG SET changes maxmemory.
+//
+// The flag marks the old meaning, and not the new one, so that a new cluster needs no flag,
+// whatever its initial level. Checking for keys instead of replicas would not identify a new
+// cluster, because clients may write before the level rises.
 
 // Memory divides a node's memory limit among its shards.
 type Memory struct {
@@ -55,6 +57,8 @@ func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growt
 		own := g != nil && g.Eviction.CanEvict()
 		others, evictable := mem.gauge.Usage(group)
 		l.Max, l.Policy = max(limit-others, 1), fsm.NoEviction // Zero would mean no limit.
+		// While eviction can free memory on this node, the shard refuses no writes. A share that
+		// another node has reported overrides that.
 		l.Elsewhere = own || evictable && !mem.gauge.Stuck()
 		if s, ok := mem.reportedShare(group, limit); ok && s.refuses(own) && used > s.Bytes {
 			l.Max, l.Elsewhere = min(l.Max, s.Bytes), false
@@ -78,8 +82,10 @@ func (mem *Memory) MaxMemory(value int64) int64 {
 // LimitsNode reports whether maxmemory limits the data of the node, and not those of each group.
 func (mem *Memory) LimitsNode() bool { return !mem.n.ClusterMode() || mem.n.Map().LimitsNodes() }
 
-// UpdateLimitScope applies the map's meaning of maxmemory once the map's settings revision is
-// applied. A value meant for each shard must not limit the node while its replacement is pending.
+// UpdateLimitScope makes maxmemory limit either the node or each shard, as the slot map says.
+// settings is the revision of the cluster-wide settings that this node has applied. While that is
+// behind the map's, the scope stays, or an old value that was meant for each shard would limit the
+// whole node.
 func (mem *Memory) UpdateLimitScope(settings uint64) {
 	mem.gauge.Settings.Store(settings)
 	if m := mem.n.Map(); m.Settings == nil || settings >= m.Settings.Revision {

@@ -27,14 +27,18 @@ type groupShare struct {
 	Mirrored int64 `json:"mirrored,omitempty"`
 }
 
-// binds reports whether a primary whose own node has that limit must obey s.
+// binds reports whether a primary must obey s. limit is the memory limit of the primary's node. The
+// primary ignores a share that predates the current settings. It also ignores a share if its own
+// node has all of the reporting node's shards and no higher limit, because its own node is then at
+// least as full.
 func (s groupShare) binds(m *slots.Map, limit int64) bool {
 	outdated := s.Until != 0 && m.Settings != nil && m.Settings.Revision >= s.Until
 	return !outdated && s.Mirrored < limit
 }
 
-// refuses reports whether s refuses writes. Earlier releases also report shares to ask for eviction,
-// from this shard or, with Elsewhere, from others.
+// refuses reports whether s asks the primary to refuse writes. evictable tells whether the shard
+// has keys to evict. Earlier releases, whose Until is 0, also report shares to ask for eviction:
+// from this shard if it is evictable or, with Elsewhere, from others. Those shares refuse nothing.
 func (s groupShare) refuses(evictable bool) bool { return !s.Elsewhere && (s.Until != 0 || !evictable) }
 
 // reportedShare returns the share of a shard on other nodes, if one binds this node.

@@ -13,7 +13,7 @@ import (
 // The slot map names a preferred leader for each shard, which spreads the load over the nodes. This
 // file decides when another node that leads the shard hands it to the preferred one.
 //
-// After a leader fails or restarts, its successor keeps leading when it returns. Each transfer
+// When a leader returns after a failure or a restart, its successor keeps leading. Each transfer
 // pauses clients, and some client libraries cope badly with two in quick succession. As in Redis, a
 // replica that has replaced its primary keeps that role, and the former primary becomes its
 // replica. Where nodes replicate each other's shards, leaderships would eventually pile up on a few
@@ -87,7 +87,7 @@ func (r *returning) look(n *core.Core, m *slots.Map) {
 		if node := m.Nodes[p.node]; p.led && (node == nil || node.Failed || !n.Mux.Up(p.node)) {
 			p.away = true
 		} else if p.away && n.Mux.Unreachable(p.node, node.PeerAddr()) {
-			delete(r.there, p.node) // Its link flaps, although its connections survive.
+			delete(r.there, p.node) // Its link is failing intermittently, so restart its uptime.
 		}
 		r.groups[id] = p
 	}
@@ -114,7 +114,8 @@ func (r *returning) due(n *core.Core, group uint32, to *slots.Node) bool {
 // whether it does so.
 func (ld *Leadership) keepsPlace(ctx context.Context, m *slots.Map, mg *slots.Group) bool {
 	self, master := m.Nodes[ld.n.ID()], m.Nodes[mg.Preferred]
-	// The map may not show its failure yet.
+	// Wait until the former primary is connected again. The map alone cannot tell, because it may
+	// not show the failure yet.
 	if _, there := ld.returning.there[mg.Preferred]; !there {
 		return false
 	}
@@ -140,6 +141,8 @@ func (ld *Leadership) TransferToPreferred(ctx context.Context, m *slots.Map, mg 
 	if p == nil || p.ID == ld.n.ID() || ld.health.lacksRoom(p.ID) || ld.steps.Busy(mg.ID) || ld.keepsPlace(ctx, m, mg) || !ld.returning.due(ld.n.Core, mg.ID, p) {
 		return
 	}
+	// A former leader may have resigned because of its disk or network, so it must first pass a
+	// test of both (stalled_leader.go).
 	if ld.returning.groups[mg.ID].led && !ld.fitToLead(p.ID, g.Replica) {
 		return
 	}

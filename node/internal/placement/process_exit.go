@@ -35,6 +35,8 @@ const (
 // HandleDisconnect is called when the last connection to a node has broken. If its process has
 // exited, the groups that it led start elections immediately.
 func (ld *Leadership) HandleDisconnect(id string) {
+	// In a large cluster, nodes that have no urgent need of the other one react later. They would
+	// otherwise take processor time from the nodes that hold elections.
 	if ld.n.IsBystander(id) {
 		if !ld.n.Sleep(context.Background(), core.BystanderDelay+rand.N(core.BystanderDelay)) {
 			return
@@ -51,7 +53,7 @@ func (ld *Leadership) HandleDisconnect(id string) {
 	ld.leaders.ExitCheckDone(id)
 	if !ended {
 		for _, r := range ld.ledBy(id) {
-			r.Doubt()
+			r.Doubt() // Probe the leader now, instead of waiting for a missed heartbeat.
 		}
 		return
 	}
@@ -94,7 +96,7 @@ func (ld *Leadership) ended(id string) bool {
 		if to == nil || ld.n.Mux.Up(id) {
 			return false
 		}
-		closed = closed && !ld.n.Mux.Dropped(id, to.PeerAddr()) // Otherwise, this node has closed them.
+		closed = closed && !ld.n.Mux.Dropped(id, to.PeerAddr()) // This node may have closed them.
 		ctx, cancel := context.WithTimeout(context.Background(), askWithin)
 		err := ld.n.Call(ctx, id, to.PeerAddr(), core.SvcHello, struct{}{}, nil)
 		cancel()
@@ -132,8 +134,9 @@ func (ld *Leadership) HandleReplacement(id string) {
 	if old == nil || id == ld.n.ID() || ld.dropIfSilent(old) || !ld.n.Mux.Up(id) {
 		return
 	}
-	// A request that was sent just before the replacement does not look stuck yet. The checks therefore
-	// continue until the node answers a large one, which it does at once after a planned handover.
+	// A request that was sent just before the replacement does not look stuck yet. This node
+	// therefore sends the old leader a large test request, and keeps checking until that is
+	// answered or times out. After a planned handover, the answer comes at once.
 	const interval, timeout = 300 * time.Millisecond, 3 * time.Second
 	ctx, ended := context.WithCancel(context.Background())
 	go func() { // Ends with the request.

@@ -22,8 +22,9 @@ type quorumLosses struct {
 // quorumLossOf is a period in which a group has no majority.
 type quorumLossOf struct{ since, seen time.Time }
 
-// quorumLossLasts is how long an outage is remembered after it was last observed. It bridges the
-// gap between forgetting a process exit and noticing that this node is cut off.
+// quorumLossLasts is how long an outage is remembered after it was last observed. A node whose
+// process has exited counts as unreachable only for NodeTimeout, and this node may notice slightly
+// later that it is cut off. The outage must not seem to end in between.
 const quorumLossLasts = time.Second
 
 // note records the groups that currently lack a majority.

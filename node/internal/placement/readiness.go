@@ -24,8 +24,9 @@ func (p *Placement) CheckReady(ctx context.Context) error {
 	return p.unready() // The entries that were just applied may have started a build.
 }
 
-// unready is like CheckReady, but sends no request. For cluster_complete, the leaders compare the
-// positions.
+// unready is like CheckReady, but does not ask the primaries how far the replicas are behind. That
+// is enough for cluster_complete, because each leader checks the positions of its followers for its
+// own report.
 func (p *Placement) unready() error {
 	replicas, err := p.loadedReplicas()
 	for _, r := range replicas {
@@ -38,6 +39,7 @@ func (p *Placement) unready() error {
 // missing, is loading, or is building an index.
 func (p *Placement) loadedReplicas() (all []*store.Replica, err error) {
 	groups, err := p.files.CompleteGroups()
+	// A Sentinel's witness is assigned a replica but never loads its data, so that is no error.
 	if err != nil && !p.n.Options.Witness {
 		return nil, err
 	}

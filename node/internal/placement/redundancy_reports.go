@@ -81,6 +81,7 @@ func (r *reports) judge(m *slots.Map, from string, report redundancyReport, know
 	}
 	a := v.common
 	a.came = now
+	// A brief answer lists only the full disks. An older release needs the states of all.
 	if a.Shares = v.shares[from]; !report.Brief {
 		a.Disks, a.Brief = v.disks, false
 	}
@@ -135,7 +136,8 @@ func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *v
 	for group, share := range shares {
 		tellMembers(v.shares, m.Groups[group], share)
 	}
-	// The first release sends no reports.
+	// A missing report counts only above the first feature level, because nodes of the first
+	// release send none.
 	if v.common.Lacks = lacking(m, groups, why); v.common.Lacks == "" && rules.OrFirst(m.Level) > rules.First {
 		v.common.Lacks = lacking(m, groups, unreported)
 	}

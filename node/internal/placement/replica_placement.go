@@ -66,7 +66,8 @@ func (w *FailureDetector) stillProbing(m *slots.Map, now time.Time) bool {
 }
 
 // without reports whether no group depends on a node any more. In plain mode, the control group
-// contains all nodes in the map, so it is enough that the node has no vote there.
+// contains all nodes in the map, so it is enough that the node has no vote there. A drained node
+// that stays in the cluster need not leave the control group.
 func (w *FailureDetector) without(m *slots.Map, node string) bool {
 	c := w.n.Control()
 	counts := func(s raft.Server) bool {

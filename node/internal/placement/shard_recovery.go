@@ -20,9 +20,9 @@ import (
 // records it (see slots/shard_recovery.go). This file carries it out.
 //
 // The survivor closes its replica, makes it the group's only member, and reopens it as a new
-// incarnation. Each step is idempotent, and the replica cannot serve before the last one, so
-// recovery resumes after a crash. The survivor acts only on a map that is confirmed as the newest,
-// because startup replays older maps.
+// incarnation (life), which Raft treats as a different member. Each step is idempotent, and the
+// replica cannot serve before the last one, so recovery resumes after a crash. The survivor acts
+// only on a map that is confirmed as the newest, because startup replays older maps.
 //
 // Offline recovery, as in "quorate recover", would interrupt the survivor's other shards, and the
 // control group would have to be told anyway.
@@ -48,7 +48,8 @@ var errUnconfirmed = errors.New("this node has just started, and no majority of 
 const hearWithin = 2 * time.Second
 
 // MayServe returns nil once it is certain that a shard which this node has begun to lead was not
-// recovered without it.
+// recovered without it. The first shard of a plain-mode server needs no such check, because it
+// cannot be recovered in this way: it has the same voters as the control group.
 func (p *Placement) MayServe(ctx context.Context, g *store.Group) error {
 	if p.n.IsFirstShard(g.ID()) || !p.n.Level().Has(rules.RecoversGroups) {
 		return nil

@@ -138,7 +138,7 @@ func (p *Placement) LostGroups(ctx context.Context) ([]LostGroup, error) {
 	lost, left := []LostGroup{}, p.allCopies(ctx, m)
 	for _, id := range m.GroupIDs() {
 		if p.n.IsFirstShard(id) {
-			continue // It has a majority whenever the control group has one.
+			continue // In plain mode, this shard has the same voters as the control group.
 		}
 		if l := lostGroup(m, m.Groups[id], left); l != nil {
 			lost = append(lost, *l)

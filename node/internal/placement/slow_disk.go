@@ -45,7 +45,8 @@ func (h *Health) ownWriteTime() (took time.Duration, written bool) {
 	return took, time.Since(last) < slowFor
 }
 
-// serveWriteTime runs on the connection's read loop and must not block.
+// serveWriteTime implements core.SvcWriteTime. The reply is the latency in nanoseconds (8 bytes).
+// It runs on the connection's read loop and must not block.
 func (h *Health) serveWriteTime(_ string, _, dst []byte) []byte {
 	took, _ := h.ownWriteTime()
 	return binary.BigEndian.AppendUint64(dst, uint64(took))

@@ -28,14 +28,15 @@ func (ld *Leadership) HandleStall(r *store.Replica) {
 	ld.resignIfUnfit(r, func() bool { return r.Lag() >= trialTime/slowerBy })
 }
 
-// stuckReports is an unbroken series of reports that requests to this node are stuck.
+// stuckReports is an unbroken series of reports in which other nodes say that their requests to
+// this node get no answer.
 type stuckReports struct{ first, last time.Time }
 
 // stuckGap ends such a series. It is longer than a node needs to find a new connection stuck.
 const stuckGap = 8 * time.Second
 
-// handleStuck is called for each such report. A leader that does not receive forwarded commands has no
-// lag, so the duration of the series takes its place.
+// handleStuck is called for each such report. A leader that cannot receive forwarded commands has
+// nothing to commit, and therefore no lag. The duration of the series takes the place of the lag.
 func (ld *Leadership) handleStuck() {
 	now := time.Now()
 	series := &stuckReports{now, now}
@@ -65,12 +66,15 @@ func (ld *Leadership) resignIfUnfit(r *store.Replica, stillStalled func() bool) 
 			ld.resignFor(fitter)
 			return
 		}
-		// Trials must leave a slow link or disk time for entries, but a new failure cannot wait long.
+		// Pause before the next trial, so that a slow link or disk has time for log entries. The
+		// pause is limited, because it delays the detection of a new failure.
 		ld.n.Sleep(context.Background(), time.Second+min(time.Since(began), trialTime))
 	}()
 }
 
-// fitterNodes returns the voters that are much faster than this node, or nil if they are no majority.
+// fitterNodes returns the voters that are much faster than this node, or nil if they are no
+// majority. It starts the local trial, and asks the others to run theirs only if that is slow. The
+// local disk gets extra time for the log writes that are already in progress.
 func (ld *Leadership) fitterNodes(t trial) []string {
 	n := ld.n.Core
 	ctx, cancel := context.WithCancel(context.Background())

@@ -64,7 +64,7 @@ type State struct {
 	// Confirmed is "yes" if a majority has just confirmed that the map is the newest, and "no"
 	// otherwise. A node that has just started may have an old map. Releases before 0.6.0 omit it.
 	Confirmed string `json:"confirmed,omitempty"`
-	Complete  string `json:"complete"`
+	Complete  string `json:"complete"` // "yes", "no" or "unknown". See Redundancy.
 	// Reason explains why the cluster cannot tolerate the loss of a node, or why that is unknown.
 	// It is empty if the cluster is complete.
 	Reason       string `json:"reason"`
@@ -88,7 +88,9 @@ type NodeState struct {
 	Up        bool   `json:"up"`         // Whether it is reachable.
 	Role      string `json:"role"`       // "master", "replica" or "witness".
 	ReplicaOf string `json:"replica_of"` // The ID of its primary.
-	// State is "member", "draining", "drained" (it stays without replicas) or "leaving".
+	// State is "member", "leaving", "draining" or "drained" (it stays without replicas). A node is
+	// "leaving" while its replicas move, even if it is only being drained. It is "draining" if it
+	// would count as drained, but a shard may still depend on it.
 	State  string `json:"state"`
 	Slots  int    `json:"slots"`  // Slots for which it is the preferred primary.
 	Groups int    `json:"groups"` // Shard replicas assigned to it.
@@ -284,8 +286,9 @@ func (st *Status) newestMap(ctx context.Context) (m *slots.Map, confirmed string
 	return st.n.Map(), "no"
 }
 
-// asOneServer adjusts the node states for plain mode. The first shard's leader is the primary, and
-// a drained node may keep a non-voting replica for its own clients.
+// asOneServer adjusts the node states for plain mode. There, every node has a replica of the first
+// shard, whose leader is the primary. A drained node keeps that replica, without a vote, for its
+// own clients.
 func (s *State) asOneServer(m *slots.Map) {
 	first := slices.IndexFunc(s.Groups, func(g GroupState) bool { return g.ID == core.PlainGroup })
 	for i := range s.Nodes {

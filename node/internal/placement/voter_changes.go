@@ -41,7 +41,8 @@ func (p *Placement) LogVoters(r *store.Replica, nodes int) {
 }
 
 // ReconcileVoters moves a group that this node leads one step towards the wanted voters, and
-// reports whether it did.
+// reports whether it tried. first is the node that should lead, which is the first to get a vote,
+// or "".
 func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.Replica, first string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -100,7 +101,8 @@ func (p *Placement) giveTo(ctx context.Context, m *slots.Map, r *store.Replica, 
 	return r.Transfer(ctx, id, to.PeerAddr())
 }
 
-// replicasOf returns the target number of replicas of a shard. In plain mode, every node has one.
+// replicasOf returns the target number of replicas of a shard. In plain mode, it applies to the
+// first shard, of which every node has a replica.
 func (p *Placement) replicasOf(m *slots.Map) int {
 	if p.n.PlainCluster() {
 		return len(m.Nodes)
@@ -134,8 +136,9 @@ func (p *Placement) Voters() int {
 }
 
 // advanceRemoval performs the next removal step for leaving nodes that no longer vote in a group
-// which this node leads. It reports whether one succeeded. With several shards, placeReplicas
-// performs the last step once no shard needs the node.
+// which this node leads. It reports whether one succeeded. The first shard's leader unassigns the
+// node's replica, and the control leader then removes the node from the map. With several shards,
+// placeReplicas performs that last step once no shard needs the node.
 func (p *Placement) advanceRemoval(ctx context.Context, m *slots.Map, r *store.Replica) bool {
 	if !p.n.PlainCluster() {
 		return false

@@ -77,8 +77,9 @@ func (p *Placement) openWitness() error {
 	return nil
 }
 
-// LeadAsWitness reconciles the members while a witness leads because no data node can. A node that
-// has lost its disk must first get the vote of its former ID.
+// LeadAsWitness reconciles the members while a witness leads because no data node can. For example,
+// a data node that has lost its disk returns with a new ID, and cannot lead until it has synced and
+// replaced its former ID as a voter.
 func (p *Placement) LeadAsWitness(ctx context.Context, m *slots.Map) {
 	w, mg := p.n.WitnessReplica(), m.Groups[core.PlainGroup]
 	if w != nil && w.Serving() != 0 && mg != nil {

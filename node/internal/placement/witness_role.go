@@ -39,13 +39,14 @@ func (p *Placement) ReconcileRole(ctx context.Context, m *slots.Map) (witness, d
 	}
 	self, id, g, w := m.Nodes[n.ID()], n.Identity(), n.Groups()[core.PlainGroup], n.WitnessReplica()
 	switch {
-	case n.Options.Witness:
+	case n.Options.Witness: // A Sentinel's witness never changes its role.
 		return true, false
 	case p.replicas.IsBusy(core.PlainGroup):
 		return false, true
 	case self == nil || !p.replicas.ShouldHave(&id, m, core.PlainGroup):
 		return w != nil, w == nil
 	case !n.WantsToWitness():
+		// The node stops being a witness in the map only after it has replayed its log.
 		if g != nil && self.Witness {
 			if _, through := g.Startup.Replaying(); through {
 				p.announceRole(ctx, false)
@@ -56,10 +57,10 @@ func (p *Placement) ReconcileRole(ctx context.Context, m *slots.Map) (witness, d
 		gone := p.dropData(ctx, g)
 		return gone, !gone
 	case self.Witness:
-		// Only the newest map may create a replica.
+		// An empty replica can vote, so only a map that is confirmed as the newest may create one.
 		return w != nil || id.Groups[core.PlainGroup] || n.ConfirmNewest(m), false
 	case g == nil && w == nil && id.Groups[core.PlainGroup] && time.Since(p.role.first) < mapWithin && !n.ConfirmNewest(m):
-		return false, false
+		return false, false // See mapWithin.
 	}
 	p.announceRole(ctx, true)
 	return w != nil, w == nil
