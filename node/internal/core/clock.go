@@ -54,7 +54,7 @@ const (
 	clockEvery  = 5 * time.Second // Polling interval.
 	clockWithin = time.Second     // Request timeout. A slower response is too imprecise.
 	clockLasts  = time.Minute     // How long a reading takes precedence over slower ones.
-	clockNodes  = 9               // Number of clocks used. All nodes choose the same ones.
+	clockNodes  = 9               // Only this many nodes, those with the lowest IDs, are polled.
 )
 
 // At converts a local time to the agreed time in Unix milliseconds. It returns false until the

@@ -25,6 +25,10 @@ var ErrNotAway = nodeerr.ErrNotAway
 // mayJoin checks the members that a joining node would replace, before the control leader proposes
 // the join (see slots/address.go). A member that any node can reach is alive: it has only moved, or
 // is unreachable from here.
+//
+// The join is refused if a live member has the same peer address, or is marked as failed and would
+// therefore be replaced. It must wait if a member is unreachable but not yet marked as failed. A
+// live member that only shares the hostname and port is no obstacle, and is not replaced.
 func (w MapWriter) mayJoin(ctx context.Context, change []byte) error {
 	var ch slots.Change
 	m := w.Map()

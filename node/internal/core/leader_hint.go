@@ -91,7 +91,7 @@ func (l *Leaders) RequestHints(m *slots.Map, group uint32, members []string) {
 	}
 }
 
-// serveHeard runs on the connection's read loop and must not block.
+// serveHeard implements SvcHeard. It runs on the connection's read loop and must not block.
 func (l *Leaders) serveHeard(_ string, req, dst []byte) []byte {
 	if len(req) != 4 {
 		return dst

@@ -74,7 +74,8 @@ func (l *Leaders) MarkFound(group uint32) {
 	delete(l.none, group)
 }
 
-// serveLeads runs on the connection's read loop and must not block.
+// serveLeads implements SvcLeads, a new leader's announcement. It runs on the connection's read
+// loop and must not block.
 func (l *Leaders) serveLeads(from string, req, dst []byte) []byte {
 	if len(req) != 12 {
 		return dst
@@ -114,9 +115,10 @@ func (l *Leaders) announced(mg *slots.Group) (id string, term uint64) {
 	return mg.Leader, mg.Term
 }
 
-// Primary returns the node to which requests for a group go, or "". It prefers the leader that the local
-// replica follows to that of LeaderOf. unheard reports that a local replica follows no leader, so the
-// result may be outdated.
+// Primary returns the node to which requests for a group go, or "". It prefers the leader that the
+// local replica follows to that of LeaderOf. unheard reports that a local replica follows no
+// leader, so the result may be outdated. It is false if that replica is only waiting to hear from a
+// leader that has been elected since.
 func (l *Leaders) Primary(m *slots.Map, group uint32) (id string, unheard bool) {
 	r := l.n.Replica(group)
 	if r != nil {

@@ -50,6 +50,7 @@ func (l *link) AskPromise(id raft.ServerID, addr raft.ServerAddress, limit time.
 	l.ask(id, addr, limit, more, answer)
 }
 
+// ask sends SvcStatus to a replica. more is the request for a promise, or nil.
 func (l *link) ask(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, more []byte, answer func(store.Status, error)) {
 	req := l.number[:]
 	if life := slots.LifeOf(string(id)); life > 1 {

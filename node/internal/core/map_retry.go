@@ -54,7 +54,8 @@ func (w MapWriter) ProposeUntil(ctx context.Context, ch slots.Change, made func(
 		case unclear && made != nil && (ctx.Err() != nil || w.Stopping()):
 			return store.ErrUncertain // NewestHas may not have seen the newest map.
 		case unclear && slots.StaleTerm(err) != nil:
-			// An earlier attempt may have committed while the term was valid.
+			// The client's CLIENT OPERATOR-TERM is outdated, but an earlier attempt may have
+			// committed while it was valid.
 			return store.ErrUncertain
 		default:
 			return err
@@ -140,9 +141,10 @@ func (w MapWriter) CheckSlotMoves() error {
 	return nil
 }
 
-// ConfirmMaster makes the promotion permanent if the node is a replica that leads in place of its
-// primary. Clients see it as a primary, so what they assign to it must not depend on when the
-// former primary returns. It does nothing for other nodes.
+// ConfirmMaster makes a promotion permanent. It applies to a node with the replica role (CLUSTER
+// REPLICATE) that currently leads a shard in place of its primary. Clients see that node as a
+// primary, so what they assign to it must not depend on when the former primary returns. It does
+// nothing for other nodes.
 func (w MapWriter) ConfirmMaster(ctx context.Context, id string) error {
 	m := w.Map()
 	if node := m.Nodes[id]; node == nil || node.Of == "" || m.MasterOf(node) != nil {

@@ -128,7 +128,9 @@ func (w MapWriter) foundMap(_ context.Context, control *store.Replica) error {
 	return w.Propose(context.Background(), slots.Change{Found: id.Founding})
 }
 
-// stamp copies the operator term from ctx into the change.
+// stamp copies the operator term from ctx into the change. That is the fencing token of a
+// management program (CLIENT OPERATOR-TERM). The control group rejects a change whose term is
+// outdated.
 func (w MapWriter) stamp(ctx context.Context, ch *slots.Change) error {
 	term := slots.TermOf(ctx)
 	if term == 0 {

@@ -92,7 +92,7 @@ type Options struct {
 	// Lease returns the duration of a leader's read lease. With nil or zero, each read contacts a
 	// majority.
 	Lease func() time.Duration
-	// The clock for leases. Nil means the system's monotonic clock.
+	// The clock for read leases. Nil means the system's monotonic clock.
 	Clock func() time.Duration
 	// ReplaceAfter returns how long a node may be down before its replicas are reassigned. Nil or
 	// zero means forever.
@@ -128,9 +128,10 @@ type Options struct {
 	FileCopies func() int
 	// Receives the duration of each log write.
 	OnSync func(time.Duration)
-	// Receives the changed keys. It may be nil.
+	// Receives the changed keys, for CLIENT TRACKING. It may be nil.
 	Tracker fsm.Tracker
-	// Receives the keyspace events of shards that this node leads.
+	// Receives keyspace events for this node's own subscribers. In cluster mode, these are the
+	// events of the shards that this node leads.
 	OnEvent func(class byte, event string, db int, key []byte)
 	// Reports whether OnEvent wants any events. Required with OnEvent.
 	Listening func() bool
@@ -138,7 +139,9 @@ type Options struct {
 	WantsEvent func(class byte) bool
 	// Reports whether OnEventAway wants any events. Nil means false.
 	Notifies func() bool
-	// Like OnEvent, for nodes without a replica of the shard.
+	// Turns a keyspace event into Pub/Sub messages and passes them to send, so that other nodes can
+	// deliver them in plain mode. From rules.OrderedMessages on, a node with peers uses it instead
+	// of OnEvent for its own subscribers too.
 	OnEventAway func(class byte, event string, db int, key []byte,
 		send func(channel, payload []byte))
 	// Clients holds this node's subscribers and tracking clients in plain mode. It may be nil.

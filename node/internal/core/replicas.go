@@ -21,6 +21,14 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
+// This file keeps the node's replicas in line with the slot map. The map assigns the replicas of
+// shards to nodes, and is itself stored by a Raft group, the control group. The node's identity
+// file lists the replicas that it has (Groups) and those that it has deleted (GivenUp).
+//
+// A deleted replica must never return under its Raft ID, because it has forgotten its votes and its
+// log. If the node gets the same shard again, that replica is a new incarnation ("life") with
+// another ID.
+
 // Replicas opens, closes and deletes the local replicas. Core offers a read-only view of them.
 type Replicas struct {
 	n   *Core
@@ -271,8 +279,11 @@ func (r *Replicas) Reopen(g *store.Group) error {
 }
 
 // Reconcile starts the replicas that the map assigns to this node, and deletes those that it has
-// unassigned. free holds the shards that have released the local replica, and begins those for
-// which a replica may be created.
+// unassigned.
+//
+// An unassigned replica keeps running until its shard no longer needs it, which free reports. A new
+// replica is created only if begins lists its shard, which means that the newest map assigns it
+// too.
 func (r *Replicas) Reconcile(m *slots.Map, free, begins map[uint32]bool) {
 	for id, g := range r.compare(m, free, begins) {
 		r.n.Log.Info("removing a replica that is no longer assigned to this node", "group", id)

@@ -2,12 +2,15 @@ package core
 
 // Service numbers identify the requests that nodes send each other besides Raft's. They are part of
 // the wire format and must never change. Each comment gives "request -> response", and named types
-// are encoded as JSON. The packages forward, lending and delivery define further numbers.
+// are encoded as JSON unless the comment says "binary". The packages forward, lending and delivery
+// define further numbers.
 
 // Basic services. The first release offers only the numbers 1 to 8.
 const (
 	// SvcStatus returns a replica's position: slots.GroupNumber (4 bytes) -> term, last index and
-	// applied index (8 bytes each), or nothing.
+	// applied index (8 bytes each), or nothing. To renew a read lease, the request adds the term,
+	// number and duration of a store.Promise (8 bytes each), and the response adds 1 if it is
+	// granted or else 0 (1 byte).
 	SvcStatus byte = 1
 	// SvcHello identifies a node: HelloRequest -> Hello.
 	SvcHello byte = 2
@@ -66,8 +69,8 @@ const (
 	SvcPublish byte = 7
 	// SvcShardPublish delivers SPUBLISH messages: batch -> nothing.
 	SvcShardPublish byte = 150
-	// SvcMark returns a leader's read index: group (4 bytes) -> index, term of that entry, current
-	// term and time (8 bytes each).
+	// SvcMark returns a leader's read index, called a mark: group (4 bytes), optional store.View (8
+	// bytes) -> index, term of that entry, current term and time (8 bytes each).
 	SvcMark byte = 185
 	// SvcCommitted announces a commit: group (4 bytes), mark -> nothing.
 	SvcCommitted byte = 190
@@ -146,22 +149,26 @@ const (
 const (
 	// SvcCaptureStatus changes or reports a shard's captures: request -> status.
 	SvcCaptureStatus byte = 208
-	// SvcCaptureItems delivers changes: shard, capture ID and capture.Batch -> capture.Position.
+	// SvcCaptureItems delivers changes: shard, capture ID and capture.Batch -> capture.Position,
+	// all binary.
 	SvcCaptureItems byte = 209
 )
 
-// SvcRestore runs a step of an atomic restore: step, shard, ID and data -> status and error reply, as JSON.
+// SvcRestore runs a step of an atomic restore: step, shard, ID and data, all binary -> status and
+// error reply, as JSON. The step that checks for disk space returns one byte if there is too
+// little.
 const SvcRestore byte = 236
 
 // SvcEvict surveys a shard or evicts from it: request -> reply, in package eviction.
 const SvcEvict byte = 237
 
-// Services of package queries.
+// Services of package queries. All of their messages are binary.
 const (
 	// SvcQuery reads a shard's index: shard and question -> outcome, served slots and result.
 	SvcQuery byte = 230
-	// SvcPauseWrites begins or ends a pause: shard, token and whether to begin -> served slots, or
-	// nothing. Ending fails unless the pause has lasted.
+	// SvcPauseWrites begins or ends a pause: shard, token and whether to begin -> the served slots
+	// at the beginning. Ending fails unless the pause has lasted, and returns one byte if the pause
+	// has rejected a cross-shard transaction.
 	SvcPauseWrites byte = 231
 	// SvcCursor reads a cursor: CursorRead -> next ID, total and rows, or nothing if it does not exist.
 	SvcCursor byte = 232
