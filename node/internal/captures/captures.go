@@ -113,7 +113,8 @@ func (c *Captures) runSenders(ctx context.Context, wg *sync.WaitGroup, g *store.
 	}
 }
 
-// ReportLoss tells a shard's primary that the replica g may have lost acknowledged writes. It retries
+// ReportLoss tells a shard's primary that the replica g may have lost acknowledged writes, for
+// example in a recovery, so that readers of the captures' streams learn of the gap. It retries
 // until that has succeeded, the replica is closed, or the node stops.
 func (c *Captures) ReportLoss(g *store.Group) {
 	ctx, cancel := c.n.StopContext()

@@ -16,9 +16,9 @@ import (
 )
 
 // A capture records changes to keys in a stream that clients read (change data capture). Its
-// definition is in the catalog, whose master is in slot 0 and of which every shard has a copy. Each
-// shard keeps its changes in an outbox until they reach the stream, so the commands survey all
-// shards, and retry during elections and slot migrations.
+// definition is in the catalog, of which every shard has a copy. The authoritative copy (the
+// "master") is in slot 0. Each shard keeps its changes in an outbox until they reach the stream, so
+// the commands survey all shards, and retry during elections and slot migrations.
 //
 // This file implements the subcommands of CHANGES. The text of each error is the reply to the client.
 
@@ -129,7 +129,8 @@ func (s *status) find(db int, name string) (*catalog.Capture, error) {
 	return s.Catalog.ByName(db, name), nil
 }
 
-// Head returns an ID at or after every change that was acknowledged before the call.
+// Head implements CHANGES HEAD. It returns a stream ID at or after the entry of every change that
+// was acknowledged before the call, and waits until those entries exist.
 func (c *Captures) Head(ctx context.Context, db int, name string) (id keyspace.StreamID, err error) {
 	err = persist(ctx, commandTimeout, "TRYAGAIN the stream may lack recent changes", func(ctx context.Context) error {
 		s, err := c.surveyAll(ctx, catalog.Catalog{})
@@ -201,7 +202,7 @@ func (s survey) describe(def catalog.Capture, complete bool) Info {
 		o, known := shard.Outboxes[def.ID]
 		info.Backlog, largest = info.Backlog+o.Bytes, max(largest, o.Bytes)
 		if def.Active && !known && (shard.Slots == nil || *shard.Slots != fsm.SlotSet{}) {
-			complete = false // The shard is missing changes.
+			complete = false // The shard serves slots, but does not record their changes yet.
 		}
 	}
 	stream, _ := s.stream(def.ID)

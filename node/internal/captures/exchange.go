@@ -11,8 +11,8 @@ import (
 )
 
 // The catalog holds the definitions of search indexes and of captures, which record changes to keys
-// in a stream (CHANGES). Its master is a hidden key in slot 0, and every shard needs a copy to
-// index and record its own writes.
+// in a stream (CHANGES). Its authoritative copy (the "master") is a hidden key in slot 0, and every
+// shard needs a copy to index and record its own writes.
 //
 // This file keeps the shards' copies of the catalog equal to its master; see fsm/catalog.go. It
 // also activates a new capture once all shards have it.
@@ -92,7 +92,12 @@ func (c *Captures) spread(ctx context.Context) (catalog.Catalog, error) {
 	return catalog.Catalog{}, ctx.Err()
 }
 
-// nextStep returns what the master must be told after a survey, or the zero request.
+// nextStep returns the next request for the master's shard, given the status of all shards, or the
+// zero request if nothing is left to do.
+//
+// If a shard's copy is ahead of the master or conflicts with it, the master's shard has lost
+// writes. It is shown that copy, and raises its own version above it. Otherwise, a new capture is
+// activated if its stream exists, and cancelled if another key has the stream's name.
 func nextStep(master *status, s survey) (request, error) {
 	for _, shard := range s {
 		if shard.Catalog.Contradicts(master.Catalog) {

@@ -137,7 +137,8 @@ func (c *Captures) serveItems(ctx context.Context, _ string, body []byte) ([]byt
 	}
 }
 
-// positionOf returns the position of a stream, or nil unless the shard fills it.
+// positionOf returns the position of a capture's stream, or nil if this shard may not append to it:
+// the stream is in another shard, the capture is inactive, or this is a secondary region.
 func positionOf(m *fsm.Machine, id uint64) *capture.Position {
 	stream, _ := m.Captures().Stream(id)
 	if stream == nil || !m.Captures().Records() || !m.Catalog().ByID(id).Active {

@@ -15,7 +15,8 @@ import (
 
 // This file lets package queries read and change the definitions of search indexes, for commands
 // such as FT.CREATE. They are stored with those of change captures in the catalog, which this
-// package distributes: its master is a hidden key in slot 0, and every shard has a copy.
+// package distributes: its authoritative copy (the "master") is a hidden key in slot 0, and every
+// shard has a copy.
 
 // Master returns a linearizable read of the catalog, and the error reply if indexes cannot be changed in
 // this region.

@@ -38,9 +38,9 @@ type sender struct {
 	position      capture.Position // The latest that the stream is known to have reached.
 	sent, dropped time.Time
 	failed        bool   // The last request got no position.
-	mapEpoch      uint64 // At the last delivery. After an election, even an empty batch checks for losses.
+	mapEpoch      uint64 // The slot map's epoch at the last answered request; see mustSend.
 
-	goal      capture.Position // What was undelivered at goalSince.
+	goal      capture.Position // What was undelivered at goalSince. It detects a stall.
 	goalSince time.Time
 	announced capture.Epoch // The last epoch that all shards are known to have entered.
 }
@@ -49,7 +49,7 @@ type sender struct {
 type outboxView struct {
 	unsent   capture.Batch
 	vector   capture.Vector
-	outdated bool // The outbox has not seen the position.
+	outdated bool // The stream's position has yet to be committed to the outbox.
 	local    bool // The shard has the stream, so the state machine delivers.
 }
 
@@ -114,6 +114,9 @@ func (s *sender) step(ctx context.Context) (wait time.Duration, err error) {
 	return wait, err
 }
 
+// mustSend reports whether to send a batch. Even an empty one is sent after the slot map's epoch
+// has changed, as after an election, so that lost writes are noticed. It is also sent periodically
+// while items that the vector names are undelivered, to learn the stream's position.
 func (s *sender) mustSend(v *outboxView) bool {
 	return len(v.unsent.Items) > 0 || s.mapEpoch != s.c.n.Map().Epoch || len(v.vector) > 0 && time.Since(s.sent) >= checkInterval
 }
@@ -138,8 +141,9 @@ func (s *sender) send(ctx context.Context, b *capture.Batch) error {
 	return err
 }
 
-// offer passes head and a batch to call, and reads the answer. After a failure it omits the items until
-// the stream answers again, so that retries cost no bandwidth.
+// offer passes a request to call, and reads the stream's position from the answer. The request is
+// head followed by the batch. After a failure it omits the items until the stream answers again, so
+// that retries cost no bandwidth.
 func (s *sender) offer(head []byte, b capture.Batch, call func([]byte) ([]byte, error)) error {
 	if s.failed {
 		b.Items = nil

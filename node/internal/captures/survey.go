@@ -142,6 +142,7 @@ func (c *Captures) streamOf(ctx context.Context, def *catalog.Capture, epoch cap
 		return nil, err
 	}
 	stream := shard.Outboxes[def.ID].Stream
+	// A stream starts with a reset entry, so one without resets has not started.
 	if stream == nil || stream.Position.Resets == 0 || stream.Position.Epoch != epoch {
 		return nil, errUnsettled
 	}
