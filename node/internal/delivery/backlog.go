@@ -19,14 +19,14 @@ const (
 
 // backlog holds the recent messages of a shard that this node does not lead. It is guarded by Hub.mu.
 type backlog struct {
-	leads   bool
+	leads   bool     // This node is the primary, so it sends messages instead of keeping them.
 	records []record // oldest first
 	bytes   int
 }
 
 type record struct {
 	message
-	caused time.Time
+	caused time.Time // The time of its log entry, or when it was applied if that is earlier.
 }
 
 func (r *record) size() int { return len(r.channel) + len(r.payload) + 128 }

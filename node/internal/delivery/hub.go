@@ -184,6 +184,9 @@ func (h *Hub) Publish(kind Kind, channel, payload []byte) int64 {
 
 // Emit delivers a message that a shard has caused, without waiting. Calls for the entries of one
 // shard must be in log order. answered means that this node answers the client that caused it.
+//
+// A follower only keeps the message in the shard's backlog, to send it if it becomes the primary
+// (backlog.go). A former primary that still answers the client sends it anyway.
 func (h *Hub) Emit(at Position, answered bool, kind Kind, channel, payload []byte) {
 	m := message{kind: kind, at: at, channel: channel, payload: payload}
 	h.mu.Lock()
@@ -211,7 +214,7 @@ func (h *Hub) emitLocked(m *message, caused time.Time) {
 		}
 	}
 	switch {
-	case !caused.IsZero() && !wants(h.listener.listeningSince()):
+	case !caused.IsZero() && !wants(h.listener.listeningSince()): // No local listener is that old.
 	case m.kind == kindResend:
 		h.inbox.beginResend(h.n.ID(), m.at, h.clients)
 	default:
@@ -318,8 +321,8 @@ func (h *Hub) awaitLocked(targets []target) {
 	}
 }
 
-// Drop marks a node as dropped because it has missed invalidations, which package forward sends
-// separately.
+// Drop marks a node as dropped because it has missed CLIENT TRACKING invalidations, which package
+// forward sends separately.
 func (h *Hub) Drop(node string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

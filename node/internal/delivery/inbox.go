@@ -71,12 +71,15 @@ func (in *inbox) lapse(clients Clients, reason string) {
 	}
 }
 
-// beginResend precedes the old messages of a shard, up to last. If nothing has come from the shard
-// since a lapse, they may include missed ones, which are older than what the listeners have from other
-// shards. They are then dropped, and the listeners are disconnected because some may be new.
+// beginResend is called before a new primary resends a shard's old messages, up to last. If nothing
+// has come from that shard since a lapse, they may include messages that this node has missed.
+// Those would arrive out of order, after newer messages of other shards. All of them are therefore
+// dropped. The listeners are disconnected, because some of the dropped messages may have been due
+// to them.
 //
-// The sender could leave out the messages from before the lapse, but clock skew would then lose others.
-// One gap remains: a batch that arrives after the last report of a lapse counts as a sign of recovery.
+// The sender could leave out the messages from before the lapse, but clock skew would then lose
+// others. One case is not detected: if a delayed batch of the shard arrives after the last report
+// of a lapse, it looks like a message from after the lapse, and the old messages are accepted.
 func (in *inbox) beginResend(from string, last Position, clients Clients) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -86,8 +89,9 @@ func (in *inbox) beginResend(from string, last Position, clients Clients) {
 	}
 }
 
-// beginTerm precedes the old messages that a new primary sends. If it has sent the last entry's messages
-// itself, any more of them are now repetitions.
+// beginTerm is called when a node becomes a shard's primary, before it resends old messages. If the
+// same node sent the messages of the last entry in an earlier term, beginTerm forgets that sender,
+// so that repeats treats further messages of that entry as duplicates.
 func (in *inbox) beginTerm(group uint32, primary string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -120,8 +124,10 @@ type sender struct {
 	results     []byte
 }
 
-// receive passes the messages of a batch to handle, and returns the results of the counted ones. It
-// ignores a duplicate batch, and one that a later batch has overtaken.
+// receive passes the messages of a batch to handle, and returns the results of those whose sender
+// wants one (message.counted). It ignores a duplicate batch, and one that a later batch has
+// overtaken. A batch starts with run, which identifies the sending process, and its sequence
+// number.
 func (s *sender) receive(batch []byte, handle func(*message) int64) (results []byte, err error) {
 	r := wire.Reader{Rest: batch}
 	run, number := r.Number(), r.Number()

@@ -105,7 +105,9 @@ func (l *link) learn(s status) {
 	switch {
 	case !s.listening() && l.state != idle:
 		l.state, l.since = idle, time.Time{}
-		l.lapses++ // in case its next announcement comes late
+		// Messages stop now. If the node gets listeners again and its announcement is late, the
+		// changed count tells it that they may have missed some.
+		l.lapses++
 	case s.listening() && (l.state != listening || s != l.status):
 		if l.state == dropped {
 			l.lapses++ // clients may have subscribed since it last asked

@@ -198,7 +198,10 @@ func (l *listener) hear(node string, epoch uint64, answer []byte, err error) {
 	if c == nil {
 		return
 	}
-	exposed = exposed || c.told == epoch // The inbox must also learn of a lapse between two listeners.
+	// If this epoch was announced before, even without an answer, listen no longer waits for this
+	// node. A lapse then counts even if no client is listening right now, so that the inbox rejects
+	// old messages that would reach the next listener out of order.
+	exposed = exposed || c.told == epoch
 	c.asked, c.told, c.failed = 0, max(c.told, epoch), err != nil || r.Bad
 	if !c.failed {
 		l.missed = l.missed || exposed && lapses > 0 && (run != c.run || lapses != c.lapses)
@@ -210,8 +213,8 @@ func (l *listener) hear(node string, epoch uint64, answer []byte, err error) {
 	}
 }
 
-// isolated reports whether this node reaches neither the primary nor a majority of the nodes. The
-// others may then be serving without it, and cannot tell it so.
+// isolated reports whether this node reaches neither the server's primary nor a majority of the
+// nodes. The others may then be serving without it, and cannot tell it so.
 func (l *listener) isolated() bool {
 	primary := l.n.Primary()
 	l.mu.Lock()

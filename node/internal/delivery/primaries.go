@@ -16,9 +16,11 @@ import "sync"
 
 // primary is the process that serves a shard.
 type primary struct {
-	node  string
-	run   uint64
-	epoch uint64 // Of this node's status. Without listeners, it does not learn of new primaries.
+	node string
+	run  uint64 // Identifies the node's process.
+	// epoch changes whenever the receiving node starts or stops listening. Records from different
+	// epochs are not compared, because a node without listeners does not learn of new primaries.
+	epoch uint64
 }
 
 // primaries holds the last known primary of each shard. The zero value is ready for concurrent use.

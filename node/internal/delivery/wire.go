@@ -7,13 +7,16 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// The services between nodes. All numbers are uvarints.
+// The services that carry Pub/Sub messages and keyspace events between nodes. All numbers are
+// uvarints. A run ID identifies one process of a node. Listeners are subscribers and CLIENT
+// TRACKING clients. A message is counted if its sender wants the result, such as the number of
+// receivers.
 const (
 	// svcBatch: the sender's run ID, the batch's number, messages -> the receiver's status, and the
 	// result of each counted message.
 	svcBatch byte = 151
-	// svcAnnounce: the sender's status -> the receiver's run, and how often it has let the sender
-	// miss messages.
+	// svcAnnounce: the sender's status -> the receiver's run ID, and how often the sender may have
+	// missed the receiver's messages.
 	svcAnnounce byte = 152
 )
 
