@@ -51,7 +51,9 @@ func (a *admission) Release(growth int64) {
 	}
 }
 
-// Short implements store.SharedMemory. Reads do not wait for long or failing evictions.
+// Short implements store.SharedMemory. It reports whether reads should wait for eviction. They do
+// not wait for a long one, during which the node may exceed its limit (allowance.go), or for one
+// that has stalled.
 func (a *admission) Short() bool {
 	return a.node.allowance.bytes.Load() == 0 && a.node.exceeds(0, replyWait)
 }

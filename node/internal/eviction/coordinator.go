@@ -57,7 +57,9 @@ func (c *Coordinator) Run() {
 		wasFull := full
 		full = needed && s.excess > c.allowance.bytes.Load()+s.margin() && c.stalled() < replyWait
 		c.notify()
-		if !needed && !wasFull { // Otherwise, the primaries must learn that writes may continue.
+		// Sleep if there is nothing to evict. If the last round asked the primaries to hold their
+		// writes (request.Full), one more is needed first, to release them.
+		if !needed && !wasFull {
 			select {
 			case <-c.n.Stop:
 			case <-c.wake:
@@ -78,6 +80,7 @@ func (c *Coordinator) round(common request) {
 	s := c.state()
 	deficit, allowed := c.deficit(s), c.allowance.bytes.Load()
 	orders := map[uint32]store.EvictionOrder{}
+	// A large deficit is only halved in each round; see roundShare.
 	for i, o := range plan(surveys, min(deficit, max(deficit/2, s.limit/roundShare))) {
 		if o.Paced = s.excess > 0 && s.excess <= allowed; o.Bytes > 0 {
 			orders[ids[i]] = o

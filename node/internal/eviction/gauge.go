@@ -10,20 +10,27 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// Divisors of the memory limit. In each round, the node surveys its shards and orders evictions.
+// This file measures a node's memory against the maxmemory that its shards share, and computes how
+// much to evict. Eviction runs in rounds (coordinator.go): the node asks the primaries of its
+// shards for samples of their keys (a survey), and then orders some of them to evict. It starts
+// slightly below the limit, so that writes rarely have to wait.
+
+// These constants are divisors of the memory limit.
 const (
-	// marginShare gives the memory that is kept free, so that writes rarely wait for a round.
+	// The node keeps limit/marginShare bytes free, called the margin.
 	marginShare = 128
-	// demandShare gives the most that is also freed for writes in progress. Their growth is an
-	// estimate, which is too high if they replace values.
+	// It also frees memory for the writes in progress, but at most limit/demandShare bytes. Their
+	// growth is an estimate, which is too high if they replace values.
 	demandShare = 32
-	// roundShare gives the deficit above which a round covers only half of it, because other nodes
-	// may divide the same deficit differently.
+	// If more than limit/roundShare bytes must be evicted, a round evicts half of them, but at
+	// least that amount. Other nodes may be evicting for the same excess, and may choose other
+	// shards.
 	roundShare = 32
 )
 
-// aheadShare divides the evictable bytes of the last survey, and limits what is freed in advance. A few
-// keys with a time to live would otherwise all be evicted to keep the margin.
+// aheadShare limits what is freed below the limit to 1/aheadShare of the evictable bytes in the
+// last survey. If only a few keys are evictable, as under a volatile-* policy, all of them would
+// otherwise be evicted just to keep the margin.
 const aheadShare = 4
 
 const (
@@ -103,7 +110,7 @@ type state struct {
 
 func (g *Gauge) state() (s state) {
 	if s.limit, s.settings = g.Limit(); s.limit > 0 {
-		s.excess, s.evictable = g.Usage(core.ControlGroup)
+		s.excess, s.evictable = g.Usage(core.ControlGroup) // That is no shard, so all count.
 		s.excess -= s.limit
 	}
 	return s

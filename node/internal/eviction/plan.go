@@ -15,10 +15,11 @@ import (
 // how much to free in one log entry.
 
 // plan divides an eviction of about the given size among shards, as if their keys were in one
-// keyspace. It returns an order for each survey. They cover less if a shard would need a second entry.
+// keyspace. It returns an order for each survey. The orders add up to less if one shard reaches the
+// number of keys that fit into one log entry.
 //
-// With a maxmemory-samples of n, Redis evicts from roughly the best nth of all keys. plan draws keys
-// from that part, so each shard gives in proportion to its good candidates.
+// With a maxmemory-samples of n, Redis evicts from roughly the best nth of all keys. plan draws
+// keys from that part, so each shard evicts in proportion to the keys that it has there.
 func plan(surveys []store.EvictionSurvey, bytes int64) []store.EvictionOrder {
 	var seed uint64
 	samples := 1

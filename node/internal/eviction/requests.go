@@ -58,11 +58,13 @@ func (c *Coordinator) serve(ctx context.Context, from string, body []byte) ([]by
 	}
 	limit, _ := c.Limit()
 	settings := c.n.Map().Settings
+	// If maxmemory was raised or removed, the sender may not have applied that yet. Its request is
+	// then ignored, because it would evict keys that now fit.
 	raised := limit == 0 || limit > req.Limit && settings != nil && settings.Revision > req.Settings
 	c.shard(req.Group).hold(from, req.Full && !raised && from != c.n.ID())
 	var r reply
 	switch {
-	case raised: // The sender has yet to apply the new limit.
+	case raised:
 	case req.Order == nil:
 		r.EvictionSurvey = g.Eviction.Survey()
 	default:
