@@ -147,7 +147,8 @@ func (q *Queries) DeniedKeys(err error) (patterns string, denied bool) {
 	return strings.CutPrefix(err.Error(), cursorDenied)
 }
 
-// read returns an encoded page, or nil if the cursor does not exist.
+// read advances a cursor and returns the page, or nil if the cursor does not exist. A page is the
+// cursor's ID (zero after the last page), the total, and the rows, each after its length.
 func (cs *cursors) read(req CursorRead) []byte {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

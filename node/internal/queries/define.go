@@ -13,9 +13,10 @@ import (
 )
 
 // This file creates, changes and drops search indexes and their aliases. Their definitions are in
-// the catalog, of which one shard stores the master and every shard has a copy. If that shard's
-// answer is lost, an edit may run again after it has taken effect, so each one recognizes its own
-// result.
+// the catalog, of which one shard stores the authoritative copy (the "master") and every shard has
+// a copy. If that shard's answer is lost, an edit may run again after it has taken effect, so each
+// one recognizes its own result. Its parameter repeated tells it that an earlier attempt may have
+// succeeded.
 
 // These texts are Redis's. Client libraries match them.
 var (
@@ -30,14 +31,18 @@ var errSkippedKeys = errors.New("ERR cannot delete the documents of an index tha
 	"with SKIPINITIALSCAN, because it also contains the keys that existed before it. " +
 	"Run FT.DROPINDEX without DD, and delete the keys with DEL")
 
+// edit changes the list of indexes. This node's edits run one at a time.
 func (q *Queries) edit(ctx context.Context, edit func([]catalog.Index, bool) ([]catalog.Index, error)) (err error) {
-	// This fails in time if the catalog is unavailable, instead of after all changes that are ahead.
+	// Check the catalog before queueing. If it is unavailable, each edit would otherwise have to
+	// wait for the timeouts of all edits ahead of it.
 	if _, _, err := q.catalog.Master(ctx); err != nil {
 		return err
 	}
 	q.editing <- struct{}{}
 	defer func() { <-q.editing }()
-	var refusal error // Keeps its identity, unlike the result of EditIndexes.
+	// EditIndexes keeps only the text of the callback's error, but callers compare it with
+	// ErrNoIndex.
+	var refusal error
 	err = q.catalog.EditIndexes(ctx, func(all []catalog.Index, repeated bool) ([]catalog.Index, error) {
 		all, refusal = edit(all, repeated)
 		return all, refusal

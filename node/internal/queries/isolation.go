@@ -24,8 +24,13 @@ import (
 // shared mode (store/all_keys_lock.go). That pauses clients' writes. Reads continue, which lets the
 // transaction's own commands take their usual paths.
 //
-// The first shard is paused first, so two transactions cannot deadlock. A pause ends after
-// longestPause, or with the primary's term. The transaction's reply counts only if every pause has lasted.
+// The shard with the lowest number (the "first shard") is paused before the others, so two
+// transactions cannot deadlock. A pause ends after longestPause, or with the primary's term. The
+// transaction's reply counts only if every pause has lasted until its end.
+//
+// A paused shard rejects cross-shard writes instead of queueing them, so consecutive pauses could
+// starve them. If a shard has rejected one, or may have, the first shard is asked to delay the next
+// pause (a "gap").
 
 const (
 	longestPause = 2 * time.Second
@@ -61,7 +66,9 @@ func (q *Queries) Isolate(ctx context.Context) (end func() error, err error) {
 	}
 }
 
-// pauseAll returns a function that must be called even after an error.
+// pauseAll makes one attempt to pause all shards. end must be called even after an error. Each
+// request has the shard, a random token that identifies this transaction (the holder), and whether
+// the pause begins or ends.
 func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() error, err error) {
 	holder, answers := rand.Uint64(), make([][]byte, len(shards))
 	send := func(ctx context.Context, from, to int, begin bool) error {
@@ -104,11 +111,12 @@ func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() err
 	}, err
 }
 
-// wantGap replaces the holder in a request for store.Group.LeaveGap.
+// wantGap is sent in place of the holder's token to request a gap.
 const wantGap = 1
 
-// PauseKind is for peer.Mux.Classify. Transactions wait for each other at the first shard, and must
-// not keep the holder from pausing the other shards, or from resuming any.
+// PauseKind classifies a request for peer.Mux.Classify, which limits the concurrent calls of each
+// class separately. Transactions wait for each other at the first shard. They must not use up the
+// calls that the holder needs to pause the other shards, or to resume any.
 func PauseKind(body []byte) byte {
 	r := wire.Reader{Rest: body}
 	if shard, _, begin := r.Number(), r.Number(), r.Bool(); begin {
@@ -117,7 +125,8 @@ func PauseKind(body []byte) byte {
 	return 0
 }
 
-// servePause implements core.SvcPauseWrites. At the end of a pause, it returns one byte if a gap is needed.
+// servePause implements core.SvcPauseWrites. At the end of a pause, it returns one byte if a gap is
+// needed.
 func (q *Queries) servePause(ctx context.Context, from string, body []byte) ([]byte, error) {
 	r := wire.Reader{Rest: body}
 	shard, holder, begin := r.Number(), r.Number()|1, r.Bool()

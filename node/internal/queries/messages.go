@@ -70,17 +70,18 @@ func readQuestion(r *wire.Reader) *question {
 const (
 	answered   = '+' // The served slots and the body follow.
 	refused    = '-' // The error reply follows.
-	otherIndex = '?'
-	building   = 'b'
+	otherIndex = '?' // The shard has another definition of the index, or none.
+	building   = 'b' // The shard is still building the index.
 )
 
-// appendServed starts a successful answer. served is nil for all slots.
+// appendServed starts a successful answer. served is nil for all slots, which is encoded as a flag
+// alone. Otherwise, the bitmap of the slots follows, in run-length encoding.
 func appendServed(served *fsm.SlotSet) []byte {
 	b := wire.AppendBool([]byte{answered}, served == nil)
 	if served == nil {
 		return b
 	}
-	var runs []byte // Each is a number of words and their value.
+	var runs []byte // Each is a count of equal 64-bit words, and their value.
 	for i, n := 0, uint64(1); i < len(served); i, n = i+1, n+1 {
 		if i+1 == len(served) || served[i+1] != served[i] {
 			runs, n = wire.AppendNumbers(runs, n, served[i]), 0

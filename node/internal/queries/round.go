@@ -26,8 +26,10 @@ const (
 	// longestTimeout applies to TIMEOUT 0, because a shard on another node does not learn that the
 	// client has left.
 	longestTimeout = 10 * time.Minute
-	// A shard waits for its index to become readable, and then reports the cause. If that is a key lock,
-	// the next attempt waits longer, because yet another would have to wait for later locks too.
+	// These limit how long a shard waits for its index to become readable before it reports the
+	// cause. If the cause is a cross-shard transaction's key lock, the next attempt uses
+	// longestWait. Many short attempts might never succeed, because each also waits for the locks
+	// that were taken since.
 	shortestWait, longestWait = 200 * time.Millisecond, 30 * time.Second
 )
 
@@ -105,6 +107,10 @@ func (q *Queries) do(ctx context.Context, j *job) error {
 	return err
 }
 
+// repeat is do without the statistics. It starts with the cached definitions. If they cause an
+// error, or a shard has another definition, it reads the current ones from the catalog and tries
+// again. If a shard disagrees even with those (fresh), the shard's copy may be behind, so the
+// catalog is sent to all shards.
 func (q *Queries) repeat(ctx context.Context, j *job) error {
 	known, fresh, start := q.known.Load(), false, time.Now()
 	var cause error // Why the previous attempt has failed.

@@ -24,6 +24,8 @@ func (q *Queries) Series(ctx context.Context, db int, kind timeseries.Kind, args
 	ctx, cancel := context.WithTimeout(ctx, seriesTimeout)
 	defer cancel()
 	ask := func(kind timeseries.Kind, args [][]byte) ([][]byte, error) { return q.seriesParts(ctx, db, kind, args) }
+	// From this level on, LATEST may need data of a source series in another shard. Gather asks
+	// further rounds for it.
 	if q.n.Level().Has(rules.StandaloneSeries) {
 		return timeseries.Gather(kind, args, ask)
 	}
