@@ -25,8 +25,9 @@ const (
 	diskTimeout     = time.Second
 )
 
-// checkDisks returns an error if a replica lacks the space for a write, and for those that may follow
-// before the next check. A replica that does not answer is no obstacle.
+// checkDisks returns an error if a replica lacks the space for a write, and for those that may
+// follow before the next check. at is the write's offset in the stream. About one write in every
+// checkDisksEvery bytes is checked. A replica that does not answer is ignored.
 func (r *Restores) checkDisks(ctx context.Context, shard uint32, at, size uint64) error {
 	if at%checkDisksEvery >= size {
 		return nil
@@ -35,7 +36,9 @@ func (r *Restores) checkDisks(ctx context.Context, shard uint32, at, size uint64
 	if g := m.Groups[shard]; g != nil {
 		members = g.Members
 	}
-	if size == staging.MaxWrite { // The streams of all shards grow together.
+	// A write of the maximum size suggests that more follow. The streams of all shards grow
+	// together, and may share a disk.
+	if size == staging.MaxWrite {
 		size = checkDisksEvery * uint64(max(len(m.Groups), 1))
 	}
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
@@ -61,14 +64,18 @@ func (r *Restores) checkDisks(ctx context.Context, shard uint32, at, size uint64
 // serveDisk returns one byte if this node lacks the space for a shard's stream to reach a size. Only the
 // next snapshot frees the log, so everything that is written until then must fit.
 func (r *Restores) serveDisk(shard uint32, size uint64) []byte {
-	need := int64(size) // A witness has no spool whose space that snapshot could take.
+	// A witness stores only the log and snapshots. It needs the full size for its next snapshot,
+	// whereas on other nodes, that snapshot takes the space of the spool.
+	need := int64(size)
 	if g := r.n.Groups()[shard]; g != nil {
 		growth := max(int64(size)-g.Staged(), 0)
 		all := growth
 		for _, g := range r.n.Groups() {
 			all += g.Staged()
 		}
-		if need = 2 * growth; r.n.Options.FileCopies != nil { // It is in the log and in the spool.
+		// New data is stored in both the log and the spool. Each RDB or append-only file that the
+		// node keeps will hold the data of all its shards once more.
+		if need = 2 * growth; r.n.Options.FileCopies != nil {
 			need += int64(r.n.Options.FileCopies()) * all
 		}
 	}

@@ -24,8 +24,9 @@ const (
 	maxLastWrite = 32 << 20 // A restore by commands can exceed the limit by this much too.
 )
 
-// lastWrite returns the additional excess that is allowed: the size of the largest key, or 0 if the
-// excess would cause evictions.
+// lastWrite returns the additional excess that is allowed for the write that crossed the limit: the
+// size of the largest key, up to maxLastWrite. It returns 0 if the policy can evict keys, because
+// the excess would then evict restored data.
 func lastWrite(all []staging.Status) (bytes int64) {
 	for _, st := range all {
 		if st.Evictable {
@@ -73,7 +74,7 @@ func fit(all []staging.Status, m *slots.Map, cluster bool) (v verdict, err error
 		}
 	}
 	limited := nodes
-	if cluster && !m.LimitsNodes() {
+	if cluster && !m.LimitsNodes() { // maxmemory applies to each shard separately.
 		limited = shards
 	}
 	data, total := largest(limited, cluster)

@@ -30,9 +30,9 @@ type request struct {
 
 const (
 	stageStep  = 's' // The data is an fsm.StageMessage.
-	switchStep = 'c' // The data tells whether to trim. The shard is the only one.
+	switchStep = 'c' // Commits a restore of one shard. The data is verdict.trim.
 	mergeStep  = 'm' // The data is for fsm.MergeHidden.
-	diskStep   = 'd' // It is for any replica, and has a size in place of the ID; see checkDisks.
+	diskStep   = 'd' // Asks any replica for disk space. A size replaces the ID; see checkDisks.
 )
 
 type answer struct {
@@ -101,7 +101,7 @@ func (r *Restores) serve(_ context.Context, _ string, body []byte) ([]byte, erro
 		return nil, err
 	}
 	if a.Phase.Committed() {
-		a.Refusal = "" // No step can change that.
+		a.Refusal = "" // The restore is committed, even if this step came too late.
 	}
 	if step == 0 {
 		a.Capacity = r.capacity()

@@ -83,7 +83,9 @@ func (r *Restores) Commit(ctx context.Context, id uint64) (warnings []string, er
 		return verdict.warnings(), err
 	}
 	refusal, err := run(r.everywhere, fsm.SwitchStage(id, len(all), verdict.trim))
-	if refusal == fsm.ErrStageGone { // The coordinating shard may be a new one, which has staged nothing.
+	// The shard that ran the commit has no staged data. Find out why: an earlier attempt may have
+	// committed, the data may have been discarded, or that shard was added after the restore began.
+	if refusal == fsm.ErrStageGone {
 		all, err = r.Status(ctx, id)
 		if staging.AnyCommitted(all) {
 			return verdict.warnings(), nil
