@@ -367,6 +367,7 @@ func (r *Recovery) assignSlots() {
 	next := r.old.Clone()
 	next.Cluster, next.Moves, next.Gone, next.Supersedes = datadir.NewID(), nil, nil, r.old.SupersededBy(r.Node.ID)
 	self := r.Node
+	// Clear what the old map recorded about the node, such as that it had failed or was leaving.
 	self.Keep(&slots.Node{})
 	self.Replica, self.Witness, self.Serves = false, false, false
 	r.Node = self
@@ -386,6 +387,8 @@ func (r *Recovery) assignSlots() {
 		next.Slots[slot] = r.ownerOf(slot)
 		return next.Slots[slot] == 0 && r.old.Slots[slot] != 0
 	})
+	// An unclaimed map means that one node serves all slots by default, which must not apply to
+	// lost slots.
 	next.Claimed = next.Claimed || r.Lost != nil
 	for i := range r.Groups {
 		r.Groups[i].Slots = next.RangesOf(r.Groups[i].Group)
@@ -394,9 +397,9 @@ func (r *Recovery) assignSlots() {
 }
 
 // ownerOf returns the shard that will serve a slot, or 0 if no surviving replica has its keys. The
-// shards' own logs take precedence over the slot map, which may predate a migration, and the
-// highest epoch wins. If no shard owns the slot, one that has sealed it for a migration still has
-// all its keys.
+// shards' own logs take precedence over the slot map, which may predate a migration. If two shards
+// claim the slot, the one whose slots changed at the higher epoch of the map wins. If none does, a
+// shard that has sealed the slot (stopped serving it, to hand it over) still has all its keys.
 func (r *Recovery) ownerOf(slot int) uint32 {
 	var owner, keeper *RecoveredGroup
 	for i := range r.Groups {

@@ -136,7 +136,9 @@ func (r *Recovery) copyReplica(g *RecoveredGroup, dir string, w *wal.WAL) (err e
 	if err := errors.Join(err, a.Close(), f.Close()); err != nil {
 		return err
 	}
-	return store.SetRecovering(to, "") // No other replica is left to catch up from.
+	// A recovering replica does not vote until it has caught up. Clear that mark, because no other
+	// replica is left to catch up from.
+	return store.SetRecovering(to, "")
 }
 
 // copyLogTail appends the entries after a replica's snapshot to an empty log.

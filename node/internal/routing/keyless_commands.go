@@ -40,8 +40,8 @@ type Part struct {
 // waits for shards that are about to elect this node. problem is an error reply if one of them has
 // no leader.
 //
-// A primary that leads nothing waits for up to core.RedirectWait, because its own shard returns to
-// it after a short election.
+// If this node is a shard's preferred leader but currently leads nothing, it waits for up to
+// core.RedirectWait, because that shard returns to it after a short election.
 func (rd *Reads) PartsLed() (all []Part, problem string) {
 	for arrived, waited := time.Now(), false; ; waited = true {
 		all, problem = rd.partsLedNow()
@@ -82,9 +82,10 @@ func (rd *Reads) LedGroups() (all []*store.Group) {
 	return all
 }
 
-// Parts returns the shards whose keys clients expect on this node, for read commands. It includes
-// the shards of the last lost leadership losses, for a scan that began earlier (see LostParts). On
-// a node with the replica role, the data may lag unless linearizable is set.
+// Parts returns the shards whose keys clients expect on this node, for read commands. lost is the
+// number of leaderships that this node has lost since a scan began (see LostParts), and those
+// shards are included too. On a node with the replica role (CLUSTER REPLICATE), the data may lag
+// unless linearizable is set.
 func (rd *Reads) Parts(lost int, linearizable bool) (all []Part, problem string) {
 	self := rd.n.Map().Nodes[rd.n.ID()]
 	if self != nil && self.Of != "" {
@@ -100,7 +101,8 @@ func (rd *Reads) Parts(lost int, linearizable bool) (all []Part, problem string)
 	return rd.PartsFollowed(linearizable)
 }
 
-// parts returns the shards that this node leads, and the expected shards that have slots.
+// parts returns the shards that this node leads, and the expected shards that have slots. An
+// expected shard that another node leads is read from the local follower, or omitted if led is set.
 func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (all []Part, problem string) {
 	if problem = rd.n.Refusal(); problem != "" {
 		return nil, problem

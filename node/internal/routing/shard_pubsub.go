@@ -34,8 +34,8 @@ func (p *PubSub) serves(slot int) bool {
 	return g != nil && g.Serving() != 0
 }
 
-// replicates reports whether a node is a replica of a shard's primary. That remains true during an
-// election.
+// replicates reports whether a node has the replica role (CLUSTER REPLICATE) for a shard's
+// preferred or current primary. That remains true during an election.
 func replicates(m *slots.Map, n *slots.Node, g *slots.Group) bool {
 	if g == nil || n.Of == "" {
 		return false

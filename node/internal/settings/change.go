@@ -130,7 +130,8 @@ type SettingsRefusedError struct{ Node, Directive, Reason string }
 // Error implements error.
 func (e *SettingsRefusedError) Error() string { return "node " + e.Node + ": " + e.Reason }
 
-// propose retries a change until its outcome is known or ctx ends.
+// propose retries a change until its outcome is known or ctx ends. name is the change's random ID.
+// The slot map lists the IDs of recent changes, which reveals an attempt whose response was lost.
 func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string) error {
 	sent := false // Whether an attempt may have reached a log.
 	for {

@@ -161,6 +161,8 @@ func (st *Settings) followSettings(f *appliedSettings) {
 			if s.Revision > have {
 				backoff.Reset()
 			}
+			// If maxmemory applies to each shard, switch to that meaning before applying the value.
+			// A value meant for one shard must never limit the whole node.
 			if !st.n.Map().LimitsNodes() {
 				st.memory.LimitGroups()
 			}

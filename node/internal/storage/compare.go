@@ -27,7 +27,7 @@ type Repair struct {
 	snapshots  snapshotClaims
 	discarding sync.Map // Shards whose local replica is about to discard its data.
 	refusals   sync.Map // A *refusal for each shard whose local replica has stopped at an entry.
-	renewals   sync.Map // Origins of the replicas that were rebuilt.
+	renewals   sync.Map // The store.Group.Origin of each replica whose rebuild has begun.
 }
 
 // NewRepair returns the Repair of a node.
@@ -49,6 +49,9 @@ func (rp *Repair) RegisterServices() {
 //
 // Applying an entry can reveal a difference earlier: see divergence.go.
 
+// sumRequest asks a replica for its digest. The leader first sends a random seed with Begin, and
+// then commits an entry with that seed. Each replica hashes its state directly after that entry,
+// and the leader polls for the result.
 type sumRequest struct {
 	Group uint32 `json:"group"`
 	Seed  uint64 `json:"seed"` // Zero requests only the replica's status.
@@ -63,7 +66,7 @@ type sumReply struct {
 
 	Unsound bool     `json:"unsound,omitempty"` // It has lost data or is about to discard it.
 	Refused *refusal `json:"refused,omitempty"` // The entry at which it has stopped.
-	// Proposers that it has outvoted together with other replicas.
+	// The proposers (store.Group.Origin) that it and a majority have found to be diverged.
 	Diverged []uint64 `json:"outvoted,omitempty"`
 }
 
@@ -90,7 +93,7 @@ type renewRequest struct {
 const (
 	comparePoll  = time.Second // Polling interval for the schedule and for digests.
 	compareLimit = time.Hour   // Time for all replicas to read a small state.
-	compareRate  = 4 << 20     // Bytes that add a second to it. Comparisons give way to clients.
+	compareRate  = 4 << 20     // Assumed bytes per second, to extend that for a large state.
 )
 
 // Compared holds this node's statistics of replica comparisons.

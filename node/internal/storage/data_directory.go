@@ -65,7 +65,8 @@ type Server struct {
 // stopLimit is how long startup waits for another server to shut down.
 const stopLimit = time.Minute
 
-// FindPlace chooses a server's data directory. That is shared, unless it belongs to another server.
+// FindPlace chooses a server's data directory. It is the default directory, shared, unless that
+// belongs to another server. The server then gets its own, whose name ends with its port.
 func FindPlace(ctx context.Context, shared string, s Server, log hclog.Logger) (*Place, error) {
 	own := shared + "-" + strconv.Itoa(s.Port)
 	if _, err := os.Stat(own); err == nil {
@@ -105,6 +106,8 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 	note := readLockFile(shared)
 	if lock == nil {
 		holder := fmt.Sprintf("a server on port %d uses %s", note.port, filepath.Base(shared))
+		// Port 0 means that the holder has not written the lock file. If the file is new, it is
+		// about to. Otherwise, the holder is taken for an older release.
 		switch {
 		case note.port == s.Port, note.port == 0 && time.Since(changed(shared)) > time.Second:
 			// Startup fails on the lock, or earlier on the port.

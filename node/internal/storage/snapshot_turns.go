@@ -7,8 +7,9 @@ package storage
 // Of two nodes, at least one therefore sees the other. The answer covers all shards, because they share
 // the node's disk and processors. A node that does not answer counts as idle.
 //
-// The primary could instead grant the turns, but it knows only its own shard. Offsets in the log need no
-// messages, but drift together as the replicas restart and the data grows.
+// The primary could instead grant the turns, but it knows only its own shard. Each replica could
+// also take its snapshots at another offset in the log. That needs no messages, but the offsets
+// drift together as the replicas restart and the data grows.
 
 import (
 	"context"
