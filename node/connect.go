@@ -16,7 +16,8 @@ import (
 
 // newNode creates the parts of a node. Each part gets the core, and small interfaces to parts that
 // were created before it, so parts never wait for each other in a cycle. Operations that involve
-// the whole node reach a part as a function or through lifecycle.
+// the whole node reach a part as a function or through lifecycle. The exceptions are the parts in
+// packages delivery, lending and forward, whose adapters wrap the whole Node.
 func newNode(o Options) *Node {
 	c := core.NewCore(o)
 	w := core.MapWriter{Core: c}

@@ -17,7 +17,10 @@
 //   - migration moves slots between shards.
 //   - restores runs atomic restores.
 //   - captures delivers captured changes to their streams.
-//   - routing finds the replica that serves a command, and delivers published messages.
+//   - queries runs search and time series queries on all shards.
+//   - routing finds the replica that serves a command, and sends published messages to other nodes.
+//   - delivery keeps those messages and keyspace events in order in plain mode.
+//   - eviction keeps the node within maxmemory when its shards share that limit.
 //   - storage reads and writes Redis's files, and rebuilds diverged replicas.
 //   - placement decides which nodes replicate, vote and lead.
 //   - membership adds, finds, replaces and removes nodes.
@@ -38,7 +41,9 @@
 //     the old one removed. A group changes one member at a time.
 //   - A replica discards its data only while a majority of the voters is healthy without it.
 //   - A replica is created only from a slot map that the control leader has confirmed as the
-//     newest. After a start, no shard that this node leads serves until it has received that map.
+//     newest. After a start, no shard that this node leads serves until it has received that map,
+//     because the shard may have been recovered without this node. Two cases need no wait: the
+//     first shard in plain mode, and feature levels below rules.RecoversGroups.
 //   - A published slots.Map never changes.
 //   - After the recovery of a group that has lost its majority, none of its earlier replicas votes
 //     in it again. A node that learns that its cluster was recovered without it serves no clients.

@@ -50,7 +50,9 @@ func (f forwarding) Stopping() <-chan struct{} { return f.core.Stop }
 func (f forwarding) Leader(group uint32) *slots.Node {
 	m := f.Map()
 	id, unheard := f.leaders.Primary(m, group)
-	if unheard && !f.Startup.Loading() { // A replica that is loading may not have heard from any node.
+	// If the local replica follows no leader, the recorded one may have been replaced. It is used
+	// anyway while the node is loading, because the replica may not have heard from any node yet.
+	if unheard && !f.Startup.Loading() {
 		return nil
 	}
 	to := m.Nodes[id]

@@ -51,7 +51,8 @@ func (n *Node) beginShards() {
 	if n.core.Options.InitialGroups < 2 || n.Memory.HadData() && !n.Files.BeganFromFiles() || n.core.Clustered() {
 		return
 	}
-	if n.Bootstrap.InitialShards(nil, rules.Newest) == 1 { // SetShards waits for the level.
+	// Assume the newest feature level here. SetShards checks the actual one, and is retried below.
+	if n.Bootstrap.InitialShards(nil, rules.Newest) == 1 {
 		return
 	}
 	ctx, cancel := n.core.StopContext()

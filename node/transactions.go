@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// This file connects the node to package lending, which runs commands, transactions and scripts
+// whose keys are in several shards.
+
 // transactions adapts Node to lending.Node, for cross-shard transactions.
 type transactions struct{ *Node }
 
