@@ -51,6 +51,8 @@ func (w *bodyWriter) emptied(db int) {
 	}
 }
 
+// key appends the record of a key, with some or, if whole is set, all of its elements. It omits an
+// empty key of a flushed database, because the flushedDB record implies its deletion.
 func (w *bodyWriter) key(k *key, some *cells.Key, whole bool) {
 	kind := someCells
 	if whole {

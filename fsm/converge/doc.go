@@ -10,6 +10,9 @@
 // commands through the [Host]. Redis replicas, WATCH, keyspace notifications and blocked clients
 // therefore observe a merge like any other write.
 //
+// A timestamp names the incarnation of the region that made the write. An incarnation lasts until
+// its region is restored or removed, and a successor then cleans up after it.
+//
 // The metadata consists of a header for each key ("head" in the code), and a record ("mark") for
 // each element that differs from it. Both are stored in ordinary hashes and lists, in the key's
 // slot of the hidden metadata database. Snapshots, slot migration and memory accounting thus need

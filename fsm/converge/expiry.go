@@ -17,9 +17,9 @@ import (
 // TTL just before it runs out in another. A "cell" is a CRDT element, such as a hash field, and its
 // "mark" is the metadata that is stored for it.
 //
-// With Slot.DefersExpiry, EXPIRE and its relatives write only a deadline, so a concurrent removal
-// stays in effect. Expiry must then not be a removal itself, or it would delete a key that another
-// region has just renewed. A key or hash field therefore expires in two steps:
+// From feature level 7 on (Slot.DefersExpiry), EXPIRE and its relatives write only a deadline, so a
+// concurrent removal stays in effect. Expiry must then not be a removal itself, or it would delete
+// a key that another region has just renewed. A key or hash field therefore expires in two steps:
 //
 //  1. At the deadline each region hides it, and replicates nothing. A key's value is parked as a
 //     dump in the hidden metadata database; a field's value moves into its mark.
@@ -108,8 +108,10 @@ func (k *key) hasQueueable(some []cells.Cell) bool {
 	return k.DefersExpiry && (k.queuesKey() || slices.ContainsFunc(some, func(c cells.Cell) bool { return k.queuesField(&c) }))
 }
 
+// queuesKey reports whether the key is hidden and has expired, and this region must delete it.
 func (k *key) queuesKey() bool { return k.head.is(hidden) && k.deletesExpired(k.head.times) }
 
+// queuesField is like queuesKey for a hash field.
 func (k *key) queuesField(c *cells.Cell) bool {
 	return k.deletesExpired(c.Times) && c.Latest() != 0 && !k.shownCell(c.Kind, c.Name).exists
 }
@@ -201,9 +203,9 @@ func (k *key) unparked() *key {
 	return k
 }
 
-// showsExpired reports whether a merge leaves an expired value of a type in the keyspace, where
-// clients do not see it and expiry parks it. That is so for streams, because their cells lack what
-// the consumer groups have read.
+// showsExpired reports whether a merge stores a value of this type in the keyspace even if it has
+// expired. Clients do not see it there, and ordinary expiry parks it later. Streams need that,
+// because their cells do not record what the consumer groups have read, whereas a parked dump does.
 func (s *Slot) showsExpired(kind keyspace.Kind) bool {
 	return s.DefersExpiry && kind == keyspace.KindStream
 }

@@ -21,8 +21,9 @@ type merger struct {
 	tidy func(db int, key []byte, d Deed)
 }
 
-// Take merges a delta from another region or, if all is set, a copy of the whole slot. It calls
-// tidy with the mutation records for any garbage collection that should follow.
+// Take merges a delta from another region or, if all is set, a copy of the whole slot. m has the
+// version vectors of both regions, which say what writes each has seen. Take calls tidy with the
+// mutation records for any garbage collection that should follow.
 //
 // It returns false if a value is invalid, or a patch fails or does not match the local version. The
 // caller must then fetch a copy of the slot. The metadata is unchanged in that case, but patch

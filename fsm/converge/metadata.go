@@ -21,7 +21,7 @@ import (
 // migration therefore carry them like any other key.
 
 // Owner is the owner ID of region metadata in the hidden metadata database (see keyspace.AsideKey).
-// The owner IDs of clients are digests of their user names.
+// That database also holds the replies of ONCE, whose owner IDs are digests of user names.
 const Owner = 0x726567696f6e73
 
 // Name prefixes of the metadata keys. In per-key metadata, the prefix is followed by the database
@@ -56,6 +56,10 @@ type Host interface {
 }
 
 // Slot gives access to the CRDT state of one hash slot for the duration of one operation.
+//
+// Each timestamp names an incarnation (stamp.Life) of the region that made the write. An
+// incarnation ends when its region is restored or removed, and a successor then cleans up after its
+// writes.
 type Slot struct {
 	Host
 	Keyspace *keyspace.Keyspace
@@ -168,6 +172,8 @@ func (h *head) set(flag int, on bool) {
 	}
 }
 
+// encode returns the stored form of a header: its flags, default timestamps and deadlines in the
+// encoding of cells.Writer, followed by stringMark.
 func (h *head) encode() []byte {
 	w := cells.Writer{Buf: make([]byte, 0, 32+len(h.stringMark))}
 	w.Number(h.flags)

@@ -121,7 +121,9 @@ func (k *key) showMembers(kind keyspace.Kind, some []cells.Cell) {
 
 // showZeroSigns corrects the members that ZADD has left with a zero of the wrong sign. added are
 // its scores and members. As in Redis, ZADD does not replace 0 by -0 or the reverse, and a listpack
-// stores both as 0. Storing 0 in all regions instead would change what the writer's clients read.
+// stores both as 0. The set is therefore converted to a skiplist, and each such member gets the
+// score 1 before its zero. Storing 0 in all regions instead would change what the writer's clients
+// read.
 func (k *key) showZeroSigns(added [][]byte) {
 	var detour, wanted [][]byte
 	for pair := range slices.Chunk(added, 2) {

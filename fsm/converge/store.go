@@ -17,6 +17,9 @@ func (k *key) isPlain(c *cells.Cell) bool {
 	if !k.shows(c.Kind) || !isPlain(c) {
 		return false
 	}
+	// Below feature level 7, a mark that has only timestamps cannot have a second one for a hash
+	// field's deadline. From that level on, an expired field may be missing from the keyspace, and
+	// its mark must then hold its value (see expiry.go).
 	if !k.DefersExpiry {
 		return !hasSeparateDeadline(c)
 	}

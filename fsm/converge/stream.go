@@ -15,10 +15,12 @@ import (
 // consumer groups are CRDT elements. The groups' progress (see groups.go) and the stream's counters
 // are not: they are sent as the stream's "state", a dump without entries.
 //
-// If a whole stream is new to a region, the region adopts that state unchanged. A stream that only
-// its primary region may write is therefore identical everywhere, including pending entries: each
-// write is a Patch, which gives all elements a new timestamp.
+// If all elements of a stream are new to a region, the region adopts that state unchanged. A stream
+// that only one region may write is therefore identical everywhere, including its pending entries.
+// Each write to such a stream is replicated as a command to repeat (Patch), and gives all elements
+// a new timestamp. A region that has missed one finds them all new in the next copy of the slot.
 
+// entryValue encodes the fields and values of an entry, each with its length as a prefix.
 func entryValue(e *keyspace.StreamEntry) (value []byte) {
 	e.Each(func(field, its []byte) { value = wire.AppendBytes(wire.AppendBytes(value, field), its) })
 	return value
@@ -48,6 +50,8 @@ func streamCell(s *keyspace.Stream, name []byte) (cell shown) {
 	return shown{exists: len(name) == 0 || is && s.Group(group) != nil}
 }
 
+// eachStreamCell calls visit for each element of a stream. The first has no name and stands for the
+// stream itself, which can exist without entries. The entries and the consumer groups follow.
 func eachStreamCell(s *keyspace.Stream, visit func(name []byte, s shown)) {
 	visit(nil, shown{exists: true})
 	var last keyspace.StreamID // RESTORE accepts entries that are out of order. Skip those.
@@ -92,8 +96,8 @@ func cellIn(all []cells.Cell, name []byte) *cells.Cell {
 	return &cells.Cell{}
 }
 
-// anyMade reports whether the elements have a version whose original write v includes (if has is
-// true) or lacks (if has is false).
+// anyMade looks up the original write of each of the elements' versions in the version vector v. It
+// reports whether v has seen any of them or, if has is false, whether v lacks any.
 func anyMade(some []cells.Cell, v stamp.Vector, has bool) bool {
 	return slices.ContainsFunc(some, func(c cells.Cell) bool {
 		return slices.ContainsFunc(c.Versions, func(one cells.Version) bool { return v.Has(one.Made) == has })
@@ -104,6 +108,8 @@ func anyMade(some []cells.Cell, v stamp.Vector, has bool) bool {
 // elements before and after the merge.
 func (t *merger) showStream(k *key, before, all []cells.Cell, rec *record) {
 	before, all = ofStream(before), ofStream(all)
+	// theirs means that the other region has sent the whole stream, and had seen all that remains
+	// after the merge. Its state is adopted unless this region already had a part of that stream.
 	switch theirs := rec.kind == wholeKey && rec.state != nil && !anyMade(all, t.Theirs, false); {
 	case theirs && (k.value == nil || !anyMade(all, t.Own, true)):
 		k.restoreStream(rec.state, all)

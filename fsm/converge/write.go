@@ -22,9 +22,9 @@ const (
 	// regions fetch a copy of the slot instead.
 	LargestPiece = 8 << 20
 
-	// minPatchBytes is the length from which a string is replicated as the commands that changed
-	// it. It exceeds the size of a HyperLogLog, because concurrent patches force a copy of the
-	// slot.
+	// minPatchBytes is the length from which a string is replicated as the commands that changed it
+	// (a patch), instead of its value. Concurrent patches cannot be merged, and force a copy of the
+	// slot. The limit therefore exceeds the size of a HyperLogLog, which regions merge by value.
 	minPatchBytes = 16 << 10
 )
 
@@ -136,6 +136,9 @@ func (k *key) write(d *keyChanges, at stamp.Stamp, out *bodyWriter) {
 		}
 		d.replaced = !ok
 	}
+	// Below feature level 7 (without DefersExpiry), the region that set a deadline deletes the key
+	// as soon as it passes. A change of the deadline then writes all elements again, so that they
+	// survive a concurrent expiry in another region.
 	renews := d.timed && !k.DefersExpiry && !planted.On(planted.ExpireLeavesValues)
 	switch {
 	case d.replaced:
@@ -159,7 +162,9 @@ func (k *key) write(d *keyChanges, at stamp.Stamp, out *bodyWriter) {
 	}
 }
 
-// deadlinesAfter returns the key's deadlines after the changes in d.
+// deadlinesAfter returns the key's deadlines after the changes in d. Any write to a key with a
+// deadline sets that deadline again. A write that explicitly removes it, such as PERSIST or a plain
+// SET, stores cells.Never, which wins against concurrent deadlines.
 func (k *key) deadlinesAfter(d *keyChanges, at stamp.Stamp) cells.Times {
 	switch before := k.head.times; {
 	case k.value == nil:
@@ -350,8 +355,9 @@ func (k *key) tidyCells(some []cells.Cell, out *bodyWriter) bool {
 	return true
 }
 
-// tidyCell removes spent counter shares and the deadline of a deleted field from c, if this region
-// is responsible for them. It reports whether c changed.
+// tidyCell removes obsolete state from c, if this region is responsible for it, and reports whether
+// c changed. That is the deadline of a deleted hash field, and any spent share of a counter: a
+// region's sum of increments, all of which a deletion or an overwrite has canceled.
 func (s *Slot) tidyCell(c *cells.Cell) bool {
 	ends := func(x cells.Share) bool { return x.Spent() && s.isResponsibleFor(x.At) }
 	timeless := c.Latest() == 0 && len(c.Times) > 0 && s.isResponsibleFor(c.Times.Longest().At)
