@@ -14,7 +14,7 @@ import (
 //
 // There is one exception, for upgrades from releases that cannot authenticate. While such nodes may
 // still be members (Options.Earlier), an unauthenticated peer that presents this cluster's ID is
-// admitted with a warning.
+// admitted with a warning. If TLS is required, only a node of such a release gets this exception.
 
 // Reasons for refusing a peer. Both ends log them, so their wording must make sense at either end.
 var (

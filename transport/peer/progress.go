@@ -15,13 +15,15 @@ import (
 // This file keeps a slow transfer between nodes from being mistaken for a failed node. Raft
 // messages and other calls share a connection, on which each is sent as a frame. A large frame on a
 // slow link delays its own answer, and every heartbeat behind it. Its receiver therefore sends a
-// notice while bytes arrive, and both ends count that as a sign of life. Entries need no deadline
-// then: they fail only with a connection on which nothing moves.
+// notice while bytes arrive, and both ends count that as a sign of life. An AppendEntries with
+// entries therefore needs no deadline: it fails only if nothing moves on its connection.
 //
 // A deadline that grows with the size would be simpler, but it assumes a bandwidth. Below that, the
 // transfer starts again forever. The sender's own writes prove little, because they end in a buffer.
 //
-// A notice holds the number of new bytes (u32). Its call number is 0, so earlier releases ignore it.
+// A notice is a frame of kindWorking for a request, or of kindCancel for an answer. It holds the
+// number of new bytes (u32). Its call number is 0, which belongs to no call, so it cancels nothing
+// and earlier releases ignore it.
 
 const (
 	noticeInterval  = 100 * time.Millisecond

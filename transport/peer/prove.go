@@ -12,7 +12,7 @@ import (
 )
 
 // This file implements mutual challenge-response authentication with the shared secret. After both
-// ends have exchanged nonces (handshake.go), the dialer sends
+// ends have exchanged hellos with their IDs and nonces (handshake.go), the dialer sends
 //
 //	u8 number of keys, then 32 bytes for each: its proof, or zeros for no secret
 //

@@ -130,7 +130,11 @@ func codesOf(err error) (codes []byte) {
 // maxErrorText bounds the text of a remote error, in bytes.
 const maxErrorText = 4096
 
-// appendErrorFrame appends an answer of kindError. Only the class codeHandler may have codes.
+// appendErrorFrame appends an answer of kindError. Only the class codeHandler may have codes. The
+// payload has one of two forms:
+//
+//	u8 class, text
+//	u8 codeKnown, u8 number of codes, one byte for each, text
 func appendErrorFrame(dst []byte, id uint64, class byte, text string, codes ...byte) []byte {
 	start := len(dst)
 	dst = beginFrame(dst, kindError, id)

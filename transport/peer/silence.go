@@ -70,9 +70,10 @@ func (g *GroupTransport) Unreachable(id raft.ServerID, target raft.ServerAddress
 	return g.m.Unreachable(slots.NodeOf(string(id)), string(target))
 }
 
-// DropIfSilent is called when another node has taken over as leader from nodeID. It ends all waits
-// for a connection to the node. If the node is unreachable or does not answer a ping, it also
-// closes the connections before StallTimeout has passed, and returns true.
+// DropIfSilent is called when another node has taken over as leader from nodeID. If that node is
+// unreachable or does not answer a ping, it closes the connections before StallTimeout has passed,
+// and returns true. In that case, and if there is no connection yet, it also fails the requests
+// that are waiting for one.
 func (m *Mux) DropIfSilent(nodeID, addr string) bool {
 	silent := m.Unreachable(nodeID, addr)
 	addr = m.opts.Resolve(nodeID, addr)
@@ -100,7 +101,9 @@ func (m *Mux) DropIfSilent(nodeID, addr string) bool {
 // stuck. f must not block.
 func (m *Mux) OnStuck(f func()) { m.onStuck.Store(&f) }
 
-// serviceStuck is kindStuck as a request: nothing -> nothing.
+// A node reports stuck requests in two ways, because either may fail: with a kindStuck frame on the
+// existing connections (reportStuck), and with a call of serviceStuck on a new one
+// (reportStuckApart). The request and the response of serviceStuck are empty.
 const serviceStuck byte = 177
 
 // reportStuckApart uses a new connection, because the existing ones may be stuck in both directions.

@@ -8,8 +8,9 @@ import (
 
 // strangers limits the accepted connections that have not authenticated yet. When the limit is
 // exceeded, the host with the most such connections loses its oldest. A flood from a few hosts
-// therefore cannot lock a member out: that would take about as many hosts as the limit. A host
-// with n concurrent handshakes can lose some of them to limit/n hosts, but not its last one.
+// therefore cannot lock a member out: that would take about as many hosts as the limit. If a member
+// has n handshakes in progress, limit/n flooding hosts can close some of them, but not the last
+// one.
 type strangers struct {
 	limit int
 
