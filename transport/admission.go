@@ -40,6 +40,7 @@ func (s *Session) admit(node *Node, args [][]byte) (slotLocation, bool) {
 		at, refusal := s.checkCommand(node, args)
 		if refusal != "" {
 			s.reject(node, refusal)
+			// Client libraries look for the new primary only when they reconnect (retire.go).
 			if refusal == errReadOnlyReplica && s.role.Has(Demoted) {
 				s.ending = true
 			}
@@ -92,9 +93,12 @@ func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refu
 	return s.checkServer(node, args)
 }
 
-// checkServer is the part of checkCommand that depends on the state of the server. It also decides
-// whether lease clocks run (renewals.go). A probe has no args, and must neither wait nor take a
-// shard's lock.
+// checkServer is the part of checkCommand that depends on the state of the server.
+//
+// A probe, which is a session without a client, also calls it to find out whether leases can be
+// renewed. Whatever refuses a renewal here therefore keeps leases from expiring, unless another
+// node admits renewals (renewals.go). A probe has no args, and must neither wait nor take a shard's
+// lock.
 func (s *Session) checkServer(node *Node, args [][]byte) (at slotLocation, refusal string) {
 	at.slot = -1
 	if refusal = s.awaitRelease(node); refusal != "" || s.killed.Load() {
@@ -244,7 +248,7 @@ func (s *Session) groupAt(at *slotLocation) Group {
 
 // locate finds the shard for a data command's keys in cluster mode.
 func (s *Session) locate(node *Node, args [][]byte, at *slotLocation) (refusal string) {
-	if s.probe != nil { // Its shard is known.
+	if s.probe != nil { // A probe has no keys. Only the state of the cluster matters.
 		return s.clusterDown(AssignedSlot, func() bool { return true })
 	}
 	s.asking = false

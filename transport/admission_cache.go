@@ -4,8 +4,8 @@ package transport
 // the checks that precede execution (admission.go). It is not used in cluster mode. Pipelines
 // mostly repeat one command, and checking the user, server, shard and free space each time costs as
 // much as changing a key. The next command with the same name therefore skips the checks. The cache
-// is cleared whenever their result could change: when time passes because a batch runs or a round
-// begins, and when a connection command changes the session.
+// is cleared after anything that takes time or changes the session: when a batch runs, when the
+// session starts on newly arrived input, and when a connection command such as AUTH runs.
 type admissionCache struct {
 	node *Node // nil if the cache is empty
 	at   slotLocation

@@ -15,7 +15,8 @@ import (
 // The layers between a session and its shard parse, discard and repeat replies. They see a
 // placeholder, which is a valid reply that GET never gives. To keep that unambiguous, only a batch
 // of a single GET can have an attachment. It must also be the last batch of its round, so that
-// nothing else reads the reply buffer before it is written.
+// nothing else reads the reply buffer before it is written. A round runs the commands that have
+// arrived, and then writes their replies.
 //
 // An attachment counts toward the output limits and the budget for large replies like a copy,
 // because it keeps the string in memory if the key changes.
@@ -30,9 +31,11 @@ const bulkOverhead = 32
 // Attach implements resp.Attacher.
 func (a *attachment) Attach(w *resp.Writer, value []byte) bool {
 	if w.Most > 0 && len(value)+bulkOverhead > w.Most {
-		return false // the session needs a share of the budget first
+		// The reply is too large to be produced before the session has reserved memory for it
+		// (large_replies.go).
+		return false
 	}
-	a.release() // the read may be a repetition
+	a.release() // An earlier run of the same read may have attached a value.
 	pin.Add(value)
 	a.value = value
 	w.Raw(placeholder)

@@ -10,8 +10,9 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// batch collects consecutive commands for one shard, so that they share one log entry or one
-// confirmed read. The session's goroutine owns it, and Session.flush runs it.
+// batch collects consecutive commands for one shard, so that they share one log entry or, if they
+// only read, one confirmation of the shard's leadership. The session's goroutine owns it, and
+// Session.flush runs it.
 type batch struct {
 	unit  fsm.Unit
 	group Group // the shard that will run it
@@ -26,8 +27,10 @@ type batch struct {
 	logged       bool // it contains operations that go through the log
 	avoidsLog    bool // it contains reads that should stay out of the log
 	triedScripts bool // it contains scripts that are first tried as reads
-	// readOnlyScripts is set if it contains read-only scripts. These cannot prevent later writes in
-	// the batch from running; see fsm.Order.
+	// readOnlyScripts is set if it contains read-only scripts. A script may have to run again, for
+	// example with keys of another shard. After one that may write, the shard skips the rest of the
+	// batch (fsm.Order). After a read-only one, it does not, so a later write must go into the next
+	// batch.
 	readOnlyScripts bool
 
 	side     resp.Writer // replies that are already known and wait for their position in the batch
@@ -87,8 +90,9 @@ func (b *batch) noteKind(op *fsm.Op, logged bool) {
 	b.readOnlyScripts = b.readOnlyScripts || !op.Writes() && op.ReadsByScript()
 }
 
-// evictsFirst reports whether keys must be evicted before the batch runs. Short takes the locks of
-// all shards, so it comes last: writes and SCRIPT KILL must not wait there for a slow script.
+// evictsFirst reports whether keys must be evicted before the batch runs. Group.Short, which checks
+// the memory, may take the locks of all shards, so it is called last. Writes, which evict keys
+// themselves, and SCRIPT KILL, which needs no lock, must not wait there for a slow script.
 func (b *batch) evictsFirst() bool {
 	ops := b.unit.Ops
 	lockFree := len(ops) == 1 && ops[0].Cmd != nil && ops[0].Cmd.Aside != nil

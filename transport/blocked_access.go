@@ -164,7 +164,8 @@ func (s *Session) reauthorizeBatch() {
 func (s *Session) reauthorizeAll(ops []fsm.Op) {
 	for i := range ops {
 		op := &ops[i]
-		// A transaction with connection commands may change its user. It never waits behind replies.
+		// A transaction with connection commands is not checked again, because one such as AUTH may
+		// change the user midway. Its client cannot delay it, because it is a batch of its own.
 		if !slices.ContainsFunc(op.Tx, func(step fsm.Op) bool { return bytes.Equal(step.Raw, placeholder) }) {
 			s.reauthorizeAll(op.Tx)
 		}
@@ -188,7 +189,8 @@ func (s *Session) firstRefusal(op *fsm.Op) (refusal string) {
 		return s.reauthorize(op)
 	}
 	inner, _ := op.Wrapped()
-	if len(inner) > 1 && inner[0].Cmd == leaseInfo { // It stands for the fence.
+	// Wrapped represents the check of FENCE as a LEASE INFO, which the client has not sent.
+	if len(inner) > 1 && inner[0].Cmd == leaseInfo {
 		inner = inner[1:]
 	}
 	for i := 0; i < len(inner) && refusal == ""; i++ {

@@ -11,10 +11,10 @@ import (
 // This file keeps many clients with large requests or replies from exhausting a node's memory. A
 // request above 1 MiB is copied several times on its way through the log, and a reply stays in
 // memory until the client reads it. A per-client limit does not bound the total, and a global limit
-// that closes the client that exceeds it would hit ordinary clients. Large requests therefore share
-// one budget, and large replies another. A session that needs more than is left waits, with the
-// rest of its request in the socket or its reads not yet run. Small requests and replies bypass the
-// budgets.
+// that closes the client that exceeds it would hit ordinary clients. Large requests therefore have
+// one common budget, and large replies another. A session reserves a part of a budget, called its
+// share. If it needs more than is left, it waits, with the rest of its request in the socket or its
+// reads not yet run. Small requests and replies bypass the budgets.
 //
 // No session waits forever. The oldest share may always grow, which guarantees progress, and
 // clients that hold a share without transferring data are closed while others wait.

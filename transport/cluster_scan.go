@@ -212,6 +212,7 @@ func clusterScan(s *Session, args [][]byte) {
 		s.Error(redirect)
 		return
 	}
+	// A shard's SCAN cursor has the position in its low placeBits bits, and the slot above them.
 	w.scan[1] = strconv.AppendUint(nil, uint64(w.slot)<<placeBits|w.position, 10)
 	reply, ok := s.askPart(Part{Group: g, Led: !stale}, s.srv.opts.Table.Find([]byte("SCAN")), w.scan)
 	if !ok {
@@ -222,6 +223,8 @@ func clusterScan(s *Session, args [][]byte) {
 		s.Error("ERR unexpected reply from a shard")
 		return
 	}
+	// Find the last slot that this call covers. The following slots count as far as SCAN has
+	// reached them and they belong to the same shard.
 	last := w.slot
 	for w.only < 0 && last+1 < hashslot.Count && (next == 0 || last < int(next>>placeBits)) {
 		if other, _, _ := s.route(last+1, true); other != g {

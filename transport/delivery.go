@@ -22,16 +22,18 @@ type Delivery interface {
 	Publish(shard bool, channel, payload []byte) int64
 	// Request has another node run Server.Execute. done gets the result, or 0, and must not block.
 	Request(node string, request []byte, done func(result int64))
-	// Await waits until what this node's shards have caused so far has reached the other nodes.
+	// Await waits until the messages, keyspace events and requests that this node has sent so far
+	// have reached the other nodes.
 	Await()
 }
 
-// maxDelivered is the size limit of a message for Delivery, in bytes. It is half of a node's queue,
-// and the default output limit of a subscriber.
+// maxDelivered is the size limit of a message for Delivery, in bytes. It is half of Delivery's
+// queue for one node, and the default output limit of a subscriber.
 const maxDelivered = 32 << 20
 
-// messageLimit returns the size limit of a published message. Another region spreads messages among its
-// nodes without Delivery.
+// messageLimit returns the size limit of a published message. The lower limit for messages without
+// Delivery also applies if there are other regions, because those pass a message on to their nodes
+// without it.
 func (s *Server) messageLimit() int {
 	if s.orderedDelivery() == nil || s.opts.InRegions != nil && s.opts.InRegions() {
 		return maxElsewhere

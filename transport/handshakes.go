@@ -90,8 +90,9 @@ func (g *tlsHandshake) read(w *wire, b []byte) (int, error) {
 	if g.bytes > handshakeBytes {
 		return 0, errLongHandshake
 	}
-	// Other goroutines wake a session by setting a read deadline in the past, as the janitor does
-	// with idle ones. That is not the handshake's timeout, so the read is repeated.
+	// Other goroutines wake a session by setting a read deadline in the past, as the periodic check
+	// in janitor.go does with idle ones. That is not the handshake's timeout, so the read is
+	// repeated.
 	for began := time.Now(); ; {
 		n, err := g.readSince(began, w, b)
 		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) >= handshakeIdle {

@@ -17,7 +17,7 @@ type inputSource struct {
 
 // receive adds input to the buffer. Without wait, it takes only the bytes that have arrived.
 func (in *input) receive(wait bool) (int, error) {
-	counted := in.queue.size > 0
+	counted := in.queue.size > 0 // Queued input was counted when it arrived.
 	n, err := in.fill(in.client.conn, wait, in.limit(), in.totalLimit.Load())
 	if !counted {
 		in.count(n)
@@ -25,7 +25,8 @@ func (in *input) receive(wait bool) (int, error) {
 	return n, err
 }
 
-// receiveMore is receive without any wait, not even for memory. It reports whether input has arrived.
+// receiveMore is receive without any wait, not even for memory. It reports whether input has
+// arrived. It subtracts the bytes from left.
 func (in *input) receiveMore(left *int) bool {
 	in.hurry = true
 	n, err := in.receive(false)

@@ -25,6 +25,8 @@ func (s *Server) NumberFrom(first int64) {
 // admitNode implements the Quorate extension REPLCONF quorate-node ID level replica|witness. Nodes
 // join through the client port, because replicaof names that port and a standalone server has no
 // peer port. Package follow implements the joining side.
+//
+// The reply is "+OK port cluster", with this server's peer port and the cluster's ID.
 func (s *Session) admitNode(id, level, role []byte) {
 	who := JoinRequest{ID: string(id)}
 	raw, err := hex.DecodeString(who.ID)
@@ -64,6 +66,7 @@ func (s *Session) admitNode(id, level, role []byte) {
 
 // isMissed implements the Quorate extension REPLCONF quorate-missed host:port. The server at
 // host:port has lost a member that had this server's address, and asks this server to replicate it.
+// Only a new server that no client has written to complies (Options.Missed).
 func (s *Session) isMissed(addr string) {
 	host, port, err := net.SplitHostPort(addr)
 	n, _ := strconv.Atoi(port)

@@ -10,8 +10,8 @@ import (
 )
 
 // largeReplies makes a session's large replies wait for the memory budget, and accounts for those
-// that the client has not read yet. All sessions take their shares from that budget, so that many
-// concurrent reads of large values cannot exhaust the node's memory.
+// that the client has not read yet. Each session reserves its part (share) of that common budget,
+// so that many concurrent reads of large values cannot exhaust the node's memory.
 type largeReplies struct {
 	charged int64 // current size of the share
 	replies share
@@ -27,7 +27,8 @@ type largeReplies struct {
 // do not mix reads and writes.
 
 // claimRoom takes a share for a read-only batch whose replies are expected to be large, or else
-// asks for them to be measured.
+// asks for them to be measured. It does neither for a batch that cannot be repeated, or whose
+// replies are discarded.
 func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
 	b.unit.Measure, b.unit.Missing = 0, 0
 	switch {
@@ -39,8 +40,10 @@ func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
 	}
 }
 
-// awaitRoom takes a share for the replies after mark, including those that were only measured. It
-// returns true if the batch must run again.
+// awaitRoom takes a share for the batch's replies, which begin at offset mark in out. That includes
+// the bytes that were only measured (u.Missing). It returns true if the batch must run again: its
+// replies were incomplete, or they were dropped so that the session could wait without their
+// memory.
 func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, buffer *replyBuffer, mark int) (again bool) {
 	n := int64(len(out.Buf) - mark + u.Missing)
 	measured := u.Missing > 0

@@ -20,7 +20,8 @@ import (
 //
 // The message precedes the reply to the client's next command, and idle connections never get it.
 // Connection pools check an idle connection only when they need it, and consider it alive if it has
-// data to read. With a message in each, they would try several closed connections and then give up.
+// data to read. If idle connections got the message, a pool would take them for alive after this
+// node has closed them, try several in a row, and then give up.
 //
 // FAILOVER sends no message. The node keeps running and forwards commands to the new primary, so
 // its clients see only the pause that all clients see. Moving would force them to rebuild their

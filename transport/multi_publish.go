@@ -15,11 +15,14 @@ import (
 // that the shard runs at the commit. Its receivers are counted just before, because one may
 // unsubscribe as soon as it has the message.
 
-// publishAtCommit replaces the placeholders of PUBLISH and SPUBLISH in op by such operations.
+// publishAtCommit replaces the placeholders of PUBLISH and SPUBLISH in op by such operations. It
+// leaves them if the feature level is too low for those operations, or if another region may run
+// the transaction, because that region's level is not known. It also leaves them if they must run
+// after an earlier connection command (changesReceivers).
 func (s *Session) publishAtCommit(tx *transaction, op *fsm.Op) {
 	srv := s.srv
 	if !op.Writes() || s.role.Has(RefusesWrites) || !srv.opts.Router.Level().Has(rules.OrderedMessages) ||
-		srv.opts.SharesWrites != nil && srv.opts.SharesWrites() || // the other region's level is not known
+		srv.opts.SharesWrites != nil && srv.opts.SharesWrites() ||
 		slices.ContainsFunc(tx.queue, changesReceivers) {
 		return
 	}

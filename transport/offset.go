@@ -28,6 +28,7 @@ func (s *Server) applied() uint64 {
 }
 
 // offsetLocked returns the present offset, given the applied log index. The caller holds feeds.mu.
+// Without a stream, feeds.ahead makes the offset continue from where the last stream ended.
 func (s *Server) offsetLocked(applied uint64) int64 {
 	if len(s.feeds.list) > 0 {
 		return s.feeds.offset

@@ -74,7 +74,9 @@ func (s *Session) once(node *Node, args [][]byte) {
 	}
 }
 
-// spoilIfOnceMulti is spoilIfMulti for a refused ONCE, whose ID may be missing.
+// spoilIfOnceMulti opens a transaction that cannot succeed, after ONCE with MULTI has been refused.
+// Otherwise the commands that the client has pipelined behind it would run individually, and again
+// on a retry. The ID may be missing from args.
 func (s *Session) spoilIfOnceMulti(args [][]byte) {
 	inner, _ := lookup(s.srv.opts.Table, args[min(2, len(args)-1):])
 	if inner != nil && isMulti(inner) && !s.auth.mustAuth() && !s.tx.open {
@@ -84,8 +86,10 @@ func (s *Session) spoilIfOnceMulti(args [][]byte) {
 
 func isOnce(n *Node) bool { return n.Item.Data != nil && n.Spec.Name == "ONCE" }
 
-// knowsOnce reports whether all nodes support ONCE, and replies with an error if not. If the
-// client will retry a transaction, the commands that it has pipelined must not run meanwhile.
+// knowsOnce reports whether all nodes support ONCE, and replies with an error if not. begins means
+// that the inner command is MULTI. If the error is LOADING, the client will retry the transaction.
+// The commands that it has pipelined are then queued in one that EXEC aborts, so that they do not
+// run twice.
 func (s *Session) knowsOnce(node *Node, begins bool) bool {
 	if err := node.Item.Data.CheckLevel(node.Spec.Name, nil, s.srv.opts.Router.Level()); err != nil {
 		refusal := s.srv.levelRefusal(err)

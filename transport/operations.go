@@ -30,8 +30,9 @@ func (s *Session) operation(node *Node, args [][]byte, slot int) fsm.Op {
 	return op
 }
 
-// newUnit returns a batch of the client. It runs even if the client disconnects, because it may be one
-// of several for a command.
+// newUnit returns a batch that runs on the client's behalf. Unlike the session's main batch, it is
+// not dropped if the client disconnects (abandoned.go), because one command may need several such
+// batches.
 func (s *Session) newUnit(reply *resp.Writer, ops ...fsm.Op) fsm.Unit {
 	return fsm.Unit{Ops: ops, Reply: reply, Client: s.id, Nearby: s.readonly,
 		Withdrawn: s.auth.blocking.withdrawn.Load, AnswerQuery: s.srv.answerQuery}

@@ -63,8 +63,8 @@ func (s *Session) relay() {
 		if n > 0 {
 			_, err = to.Write(chunk[:n])
 		}
-		// The janitor interrupts idle sessions to release their buffers. That does not end the
-		// relay.
+		// A periodic check (janitor.go) interrupts the reads of idle sessions, so that they release
+		// their buffers. That does not end the relay.
 		if errors.Is(err, os.ErrDeadlineExceeded) && !s.srv.closing.Load() && !s.retired.Load() {
 			s.conn.SetReadDeadline(time.Time{})
 			err = nil

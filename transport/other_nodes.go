@@ -27,7 +27,8 @@ type Others interface {
 	Ask(node string, request []byte, limit time.Duration, done func(answer []byte, err error))
 	// NodeOf returns the other node that assigned a client ID, or "".
 	NodeOf(client int64) string
-	// Subscribe sends the primary's key changes to this server's tracker while wanted returns true.
+	// Subscribe has the primary report changed keys to this server, for CLIENT TRACKING, as long as
+	// wanted returns true.
 	Subscribe(wanted func() bool) error
 	// Slow returns a node on which a forwarded command has been running unusually long, or "".
 	Slow() string
@@ -43,6 +44,7 @@ const maxElsewhere = 16 << 20
 var pubsubWords = [kinds]string{channels: "PUBSUB CHANNELS", patterns: "PUBSUB NUMPAT", shardChannels: "PUBSUB SHARDCHANNELS"}
 
 // deputies are the commands that other nodes may request, by name. Each covers only local clients.
+// PUBLISH only counts the receivers, because its message travels separately (delivery.go).
 var deputies = map[string]func(*Session, [][]byte){
 	"CLIENT LIST":          clientList,
 	"CLIENT KILL":          clientKill,
@@ -158,7 +160,8 @@ func (s *Server) publishElsewhere(channel, payload []byte) {
 }
 
 // appendRequest encodes a request for Answer: the name in deputies, followed by the client's
-// complete command.
+// complete command. Each word is prefixed with its length as a uvarint. Callers may pass nil for
+// the words that the deputy does not read, such as the command's name.
 func appendRequest(dst []byte, name string, args [][]byte) []byte {
 	dst = append(binary.AppendUvarint(dst, uint64(len(name))), name...)
 	for _, a := range args {

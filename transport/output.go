@@ -64,8 +64,8 @@ func (o *output) placeMessages() {
 	}
 }
 
-// write sends the replies, and then the remaining messages. It blocks while the client does not read,
-// until the janitor enforces the limits in options.go.
+// write sends the replies, and then the remaining messages. It blocks while the client does not
+// read, until a periodic check (janitor.go) closes it for exceeding a limit.
 func (o *output) write() {
 	defer o.recycle()
 	o.charge(budget.Final) // Not all replies come from a batch.
@@ -75,7 +75,9 @@ func (o *output) write() {
 		o.large.charge(n)
 		defer o.large.charge(0)
 		o.memory.largeSeen.Store(true)
-		o.large.replies.await() // However short the replies are, others may be waiting for the share.
+		// Start the timer for clients that hold reserved memory without reading (budget.go).
+		// However short the replies are, others may be waiting for that memory.
+		o.large.replies.await()
 		defer o.large.replies.rested()
 		progress = o.large.replies.progress
 	}
@@ -95,8 +97,8 @@ func (o *output) recycle() {
 	o.buffer.recycle(&o.Writer)
 }
 
-// charge makes the session's charge that of its buffer. It closes the client if the buffer does not fit,
-// or if a reply could not be copied into it.
+// charge counts the current size of the buffer toward the budget for replies. It closes the client
+// if the buffer does not fit, or if a reply could not be copied into it.
 func (o *output) charge(policy budget.Policy) {
 	if c := o.queue.client; (o.Full || !o.buffer.covers(&o.Writer, policy) && !o.exempt) && !c.killed.Load() {
 		c.evict(overOutput, overReplyBudget(o.memory.buffers, "there is no memory for this client's replies"))

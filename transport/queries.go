@@ -47,6 +47,9 @@ func (s *Session) executeIsolated(tx transaction) {
 		}
 		return
 	}
+	// If the pause ends early, the replies are dropped. The transaction can then run again, unless
+	// it has other server commands, which may have had effects, or watched keys, which its first
+	// run has released.
 	repeatable := s.tx.watch.group == nil && !slices.ContainsFunc(tx.queue, func(q queuedCommand) bool {
 		return q.node.Item.Data == nil && q.node.Item.Conn.Isolate == nil
 	})
@@ -103,9 +106,9 @@ func (s *Session) queryInShard(queue []queuedCommand) (refusal string) {
 	return ""
 }
 
-// separately makes a read such as KEYS run outside the transaction's
-// batch. Inside it, the read would try to lock shards or keys, and wait for the transaction's own pause
-// to end. slot and across are as in fsm.Op.
+// separately makes a read such as KEYS run outside the transaction's batch, like a server command.
+// Inside it, the read would try to lock shards or keys, and wait for the transaction's own pause to
+// end. slot and across are as in fsm.Op.
 func separately(node *Node, slot int, across []uint16) *Node {
 	return &Node{Spec: node.Spec, Item: Handler{Conn: &Command{Run: func(s *Session, args [][]byte) {
 		g, problem := s.srv.opts.Router.Route(0)

@@ -43,7 +43,8 @@ type readAhead struct {
 func (in *input) allowReadAhead(n int) {
 	a := &in.ahead
 	a.state.Store(readAheadAllowed)
-	// A small exchange rarely blocks and is not worth a timer. The janitor starts its reader.
+	// A small exchange rarely blocks and is not worth a timer. If it does block, the periodic check
+	// in janitor.go starts the reader.
 	if a.armed = in.much || n >= muchInput; !a.armed {
 		return
 	}

@@ -65,7 +65,9 @@ func (s *Server) admitsRenewal(shard Group) bool {
 
 func isRenewal(node *Node) bool { return node.Item.Data == renewCommand }
 
-// precedesRenewal reports whether a command must not get BUSY, because a renewal may depend on it.
+// precedesRenewal reports whether a command is exempt from the BUSY error of a slow script, because
+// a renewal may depend on it. That is SELECT, which a holder sends when it reconnects, if the
+// leases of other shards can still be renewed.
 func (s *Server) precedesRenewal(node *Node) bool {
 	return node.Item.Conn != nil && node.Spec.Name == "SELECT" && s.opts.PartlyBusy != nil && s.opts.PartlyBusy()
 }

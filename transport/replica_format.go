@@ -64,8 +64,10 @@ func (s *Session) rdbContent(psync bool) fsm.File {
 	c, who := s.rdb.content, s.rdb.reader
 	form, known := who.form(s.srv.opts.FileForm)
 	c.Form = form
+	// Source replaces Form with the configured one unless Notice is set. Allow that only for a
+	// client of unknown format that wants just the file (alone), such as redis-cli --rdb.
 	if known || !s.rdb.alone {
-		c.Notice = func(string) error { return nil } // Otherwise, Source uses the configured form.
+		c.Notice = func(string) error { return nil }
 	}
 	if s.rdb.alone {
 		return c

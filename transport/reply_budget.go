@@ -11,11 +11,13 @@ import (
 
 // Replies stay in memory until their clients read them, so many slow clients could exhaust it.
 // Limits.ReplyBuffers therefore bounds the replies of all clients. Each session has a meter, which
-// the state machine charges for every large reply that it produces. The session itself charges the
-// others, such as those from another node. If a reply does not fit:
+// counts its part of that budget. The state machine charges it for every large reply that it
+// produces. The session itself charges the others, such as those from another node. If a reply does
+// not fit:
 //
 //   - A batch that can be repeated drops its replies, waits for its turn and runs again.
-//   - Any other reply is replaced with an error by the state machine, or its client is closed.
+//   - Any other reply would be lost, so it may exceed the budget up to a ceiling (budget.Final).
+//     Beyond that, the state machine replaces it with an error, or its client is closed.
 //
 // Meanwhile the janitor, a periodic check of all sessions, closes the clients that hold memory
 // without reading.
@@ -34,13 +36,16 @@ func (s *Session) runMetered(mark int) error {
 	r, u := &s.out.buffer, &s.batch.unit
 	// A session that holds memory must not wait, because others may be waiting for that memory.
 	canWait := mark <= keepOutput() && s.out.large.charged == 0 && !s.auth.operator
+	// Granted refuses nothing. It applies to an operator, and to a repeatable batch that has
+	// already reserved its memory in the budget for large replies (large_replies.go).
 	policy := budget.Final
 	if repeatable := s.batch.repeatable(); s.auth.operator || repeatable && s.out.large.charged > 0 {
 		policy = budget.Granted
 	} else if repeatable && canWait {
 		policy = budget.Repeatable
 	}
-	// Waiting for the size of the last batch slows a steady client down before it loses a reply.
+	// After large replies, first wait until as much memory is free again. That slows down a client
+	// that keeps sending such batches, before one of its replies has to be refused.
 	if canWait && r.lastBatch > keepOutput() && r.meter.Held() == 0 {
 		r.meter.Await(r.lastBatch, s.stopping)
 	}

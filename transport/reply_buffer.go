@@ -26,8 +26,8 @@ func (r *replyBuffer) grow(buf []byte, need int) []byte {
 	if need <= keepOutput() && (r.expected <= keepOutput() || need <= smallReplies) {
 		return buf
 	}
-	// A batch of reads stops just beyond largeData. Allocating more in advance would bypass the
-	// budget.
+	// A batch of reads stops once its replies exceed largeData. Allocating more in advance would
+	// bypass the budget for large replies (large_replies.go).
 	size := max(need, min(max(r.expected+bulkOverhead, 2*len(buf)), largeData()+1))
 	if !r.meter.Cover(size, budget.Repeatable) {
 		return buf

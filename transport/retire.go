@@ -7,8 +7,8 @@ import "github.com/quorate/quorate/fsm"
 // normal and TYPE pubsub for this, which loses the replies to writes in flight. Here, a session
 // ends after its running command, so that the client learns the outcome.
 
-// Retire closes the connections of ordinary clients and of subscribers, each once its running command is answered. It doesn't
-// wait for them.
+// Retire closes the connections of ordinary clients and of subscribers, each once its running
+// command is answered. It ends the waits of blocked commands, and does not wait for the sessions.
 func (s *Server) Retire() {
 	for _, c := range s.sessions.all() {
 		if k := c.kind(); k != typeNormal && k != typePubSub || c.auth.operator {

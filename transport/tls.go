@@ -121,8 +121,11 @@ func (s *Server) runHandshake(t *tlsConn, g *tlsHandshake) (err error) {
 		return g.alert.Explain(err)
 	}
 	t.ready.Store(true)
-	g.session.quiet.Store(false)      // the handshake may have consumed the janitor's wake-up
-	return t.SetDeadline(time.Time{}) // may erase a wake-up, so greet checks closing and retired
+	// Other goroutines wake a session by setting a read deadline in the past. The handshake ignores
+	// the wake-up for idle sessions (janitor.go), so clear quiet to get another. Resetting the
+	// deadline may also erase a wake-up by Close or Retire, so greet checks for those afterwards.
+	g.session.quiet.Store(false)
+	return t.SetDeadline(time.Time{})
 }
 
 // protects reports whether protected mode refuses a connection.

@@ -69,7 +69,7 @@ func (c *eitherConn) detectTLS(ends func() bool) *tlsConn {
 		err := nonblock.Await(c.Conn)
 		// Clear the deadline before calling ends, or a wake-up between the two would be lost.
 		if errors.Is(err, os.ErrDeadlineExceeded) && c.Conn.SetReadDeadline(time.Time{}) == nil && !ends() {
-			continue // the janitor interrupts idle sessions to release their buffers
+			continue // janitor.go interrupts idle sessions to release their buffers
 		}
 		if err != nil || nonblock.First(c.Conn) != handshakeRecord {
 			return nil

@@ -9,7 +9,10 @@ import (
 // one that runs only while the client holds a lease. The shard must check these conditions for the
 // whole transaction, so EXEC sends it as a single command (fsm/wrapped.go).
 
-// wrapTx returns that command, or an error reply if the transaction cannot be wrapped.
+// wrapTx returns that command, or an error reply if the transaction cannot be wrapped. n is the
+// number of words in the command that follows it:
+//
+//	[ONCE id parameters] [FENCE key token ...] EXEC n command [arg ...] n command [arg ...] ...
 func (s *Session) wrapTx(tx *transaction) (args [][]byte, problem string) {
 	words, keys := append(slices.Clone(tx.fence), []byte("EXEC")), tx.fence != nil
 	for i := range tx.queue {
@@ -64,7 +67,8 @@ func (s *Session) executeWrapped(tx *transaction) {
 	if s.monitored() {
 		s.showTx(tx, s.db)
 	}
-	// The reply comes from the batch, not from the side buffer.
+	// EXEC is a connection command, whose reply would wait in the batch's side buffer. Here, the
+	// shard produces the reply, so the command joins the batch like a data command.
 	s.endSide()
 	s.addCommand(tx.wrapper, args, &at)
 	s.beginSide()
