@@ -114,6 +114,12 @@ var _ = map[byte]struct{}{
 	forward.SvcRoom: {}, core.SvcCaptureStatus: {}, core.SvcCaptureItems: {},
 	forward.SvcOrphans: {}, forward.SvcKill: {}, core.SvcTrial: {},
 	core.SvcPadding: {}, core.SvcRestore: {}, core.SvcEvict: {},
+	core.SvcQuery: {}, core.SvcCursor: {}, core.SvcSeries: {},
+	core.SvcPauseWrites: {}, core.SvcSnapshotting: {}, forward.SvcHeldUnit: {},
+	forward.SvcHold: {}, forward.SvcLetGo: {}, forward.SvcShard: {},
+	forward.SvcShardChanged: {},
+	// Package delivery.
+	151: {}, 152: {},
 	// Package lending.
 	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {},
 }
