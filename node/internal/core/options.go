@@ -137,7 +137,7 @@ type Options struct {
 	Listening func() bool
 	// Reports whether OnEvent wants a class of events. Required with OnEvent.
 	WantsEvent func(class byte) bool
-	// Reports whether OnEventAway wants any events. Nil means false.
+	// Reports whether OnEventAway wants any events. Required with Clients.
 	Notifies func() bool
 	// Turns a keyspace event into Pub/Sub messages and passes them to send, so that other nodes can
 	// deliver them in plain mode. From rules.OrderedMessages on, a node with peers uses it instead
