@@ -12,7 +12,7 @@ import (
 // precede each of that user's scripts in a shard's log.
 //
 // Anything that already exceeds a limit, because it came from an earlier release or a node's own
-// configuration, is kept and can be made smaller.
+// configuration, is kept. Such users can shrink in steps, but a setting's next value must fit.
 const (
 	maxSettingBytes  = 64 << 10 // One directive's value.
 	maxUserBytes     = 64 << 10 // One user's name and rules.

@@ -19,9 +19,10 @@ import (
 // keys, the coordinating shard runs the commands, and write-backs return the new values and unlock
 // the keys. Each step is logged, so that a new primary can finish the transaction.
 
-// These internal commands record cross-shard transactions in the log. <home> is the coordinating
-// shard, and <group> a participant. <number> is a lock number: the index of the entry that locked
-// the keys. That is never 0, so #back with 0 only unlocks the keys of an aborted transaction.
+// These internal commands record cross-shard transactions in the log. <node> is the client's node,
+// <home> the coordinating shard, and <group> a participant. <number> is a lock number: the index of
+// the entry that locked the keys. That is never 0, so #back with 0 only unlocks the keys of an
+// aborted transaction.
 //
 // In a participant's log, each of these begins a MULTI block:
 //
@@ -43,6 +44,9 @@ import (
 //	#run                             the commands follow
 //
 // Transactions that share the keys begin with #join <id> instead of #borrow and #loan.
+//
+// lending_large.go describes #grow, which transfers a large value in parts, and entry.go describes
+// #watch, which precedes a transaction with watched keys.
 //
 // The coordinating shard also logs these single commands:
 //
@@ -324,9 +328,9 @@ func (o *Op) parseBorrowed() {
 	var err error
 	if tx[0].Cmd == joinCommand {
 		b.Tx.ID, _ = unescapeAs(string(tx[0].Args[1]))
-		b.first = &Borrowed{} // The machine has its keys.
+		b.first = &Borrowed{} // The preceding transaction has brought the keys.
 	} else if b.Tx, err = parseTx(tx[0].Args[1:]); err != nil {
-		*o = Op{Raw: []byte{}} // No primary has written that.
+		*o = Op{Raw: []byte{}} // No primary writes a malformed #borrow, so skip it.
 		return
 	}
 	var modes []byte

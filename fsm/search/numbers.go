@@ -79,8 +79,8 @@ func (r *Reader) inCircle(n *query.Node, within *roaring.Bitmap) *roaring.Bitmap
 	})
 }
 
-// withNumber returns the documents that have a matching number, all of which lie in the spans. If those
-// turn out to have more entries than there are candidates, it tests the candidates instead.
+// withNumber returns the documents that have a matching number, all of which lie in the spans. If
+// those have over twice as many entries as there are candidates, it tests the candidates instead.
 func (r *Reader) withNumber(f *schema.Field, spans []geo.Span, within *roaring.Bitmap, matches func(float64) bool) *roaring.Bitmap {
 	found, budget := union{size: r.size}, 2*int64(within.GetCardinality())
 	for _, span := range spans {

@@ -11,9 +11,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// In a read-only cross-shard transaction, a command whose keys are all in one shard runs in that
-// shard. The shard then sends the reply instead of the values. The code calls such a command a
-// question, and its reply an answer. See fsm/cross_shard_reads.go.
+// A read-only cross-shard transaction normally runs on the client's node. That node first asks each
+// shard to watch the keys and send their values, which the code calls a look. This file avoids
+// transferring a large value for a small reply, such as a whole hash for HLEN: a command whose keys
+// are all in one shard runs there, as part of the look, and only its reply is sent.
+//
+// The code calls such a command a question, and its reply an answer. fsm/cross_shard_reads.go has
+// the shard's side.
 
 // questions assigns the commands of a transaction to the shards that can answer them.
 type questions struct {
@@ -60,8 +64,9 @@ func (l *Coordinator) planQuestions(u *fsm.Unit, parts []part) *questions {
 			if n, there := needed[name(k.DB, k.Key)]; there {
 				k.NoValue, k.Touches = n.NoValue, n.Touches
 			} else {
-				// Only commands that the shard answers use this key, and they record the access
-				// themselves. The key is still watched, but its value is not sent.
+				// Only commands that the shard answers use this key. It is still watched, but its
+				// value is not sent (NoValue). The commands record the access for eviction
+				// (Touches) and count the hit or miss (Counted), so the look must do neither.
 				k.NoValue, k.Touches, k.Counted = true, false, true
 			}
 		}
@@ -105,7 +110,8 @@ func (r *reader) asked() (*fsm.Unit, error) {
 	return fsm.ParseForward(r.Rest, fsm.MostDatabases, nil, &fsm.Notification{})
 }
 
-// lookAndAsk is like Group.Look, but also runs the asked commands.
+// lookAndAsk watches keys in a local shard and returns their values. It also runs the asked
+// commands there, and returns their replies.
 func lookAndAsk(g Group, w *fsm.Watch, keys []fsm.NeededKey, asked []fsm.Op, proto int) (values []fsm.HeldKey, answers [][]byte, ok bool, err error) {
 	if len(asked) == 0 {
 		values, ok, err = g.Look(w, keys)

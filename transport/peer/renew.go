@@ -34,7 +34,8 @@ func (m *Mux) upToDate(p proof) bool {
 }
 
 // valid reports whether a connection may stay open. Its key must still be in the keyring. The other
-// requirements of admit apply only once Options.Earlier is false.
+// requirements of admit apply only once no member can be running a release without
+// authentication (Options.Earlier).
 func (m *Mux) valid(p proof) bool {
 	for _, k := range m.opts.Keys.Keys() {
 		if k == p.key {

@@ -30,7 +30,8 @@ type word struct {
 	hit        string // The word in lower case if it matches, and otherwise "".
 }
 
-const wordBytes = 64 // With the spare capacity of their slice.
+// wordBytes is the memory that a query is charged for each word, including spare slice capacity.
+const wordBytes = 64
 
 // A fragment is a range of words.
 type fragment struct{ from, to, distinct, hits int }

@@ -41,8 +41,8 @@ func (p *Placement) LogVoters(r *store.Replica, nodes int) {
 }
 
 // ReconcileVoters moves a group that this node leads one step towards the wanted voters, and
-// reports whether it tried. first is the node that should lead, which is the first to get a vote,
-// or "".
+// reports whether the caller should continue with the next step at once. first is the node that
+// should lead, which is the first to get a vote, or "".
 func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.Replica, first string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -66,7 +66,8 @@ func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.
 	case missing == nil && extra == nil:
 		return p.advanceRemoval(ctx, m, r)
 	case missing != nil:
-		// Promote all or none, because with two voters both are required.
+		// Promote none until all are ready, because with two voters both are required. If a
+		// promotion fails even so, the next round repeats it.
 		for _, l := range missing {
 			if err := r.Ready(ctx, l.ID, l.PeerAddr()); err != nil {
 				p.logStep("promote replica", l.ID, err)
