@@ -14,7 +14,7 @@ import (
 //
 // Directives about one machine's network, disk or process apply only to the node that receives the
 // command. Directives without effect follow the same rule, because CONFIG GET shows them. A new
-// directive is cluster-wide unless it is listed here.
+// directive that CONFIG SET can change is cluster-wide unless it is listed here.
 
 // nodeDirectives lists the node-local directives, grouped by reason.
 var nodeDirectives = []string{

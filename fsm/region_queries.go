@@ -18,7 +18,10 @@ import (
 // This file answers the queries of replication between regions. They ask for deltas ("pieces"),
 // each of which is one log entry's change to one slot, for version vectors, which tell which writes
 // a slot contains, and for full copies of slots. A view is a hash of the region membership. A shard
-// whose view differs from that of a query returns no replication data.
+// returns no replication data to a query that names another view than its own.
+//
+// In an active-active database (Merges), several regions write. Each does so under an incarnation
+// (Life), which it replaces when it has lost writes.
 //
 // A query is a read command whose key only selects a slot. Any node therefore routes it to the
 // right shard like a client's read, and it sees all acknowledged writes.
@@ -53,8 +56,9 @@ func AwaitsPieces(u *Unit) *pieces.Question {
 // been applied completely, because an entry's deltas are created at its end.
 func AsksRegion(u *Unit) bool { return len(u.Ops) == 1 && u.Ops[0].Cmd == askCommand }
 
-// AsksMembership reports whether a batch reads only the region membership or the shard's totals. Those are
-// valid while a restore is loaded, and other regions need them to see that they lag.
+// AsksMembership reports whether a batch reads only the region membership or the shard's totals.
+// Unlike other reads, these are answered while the shard loads a restore. The totals already count
+// the restore as a write, and the other regions need them to see that they lack it.
 func AsksMembership(u *Unit) bool {
 	return len(u.Ops) == 1 && u.Ops[0].Cmd == ReadRoster().Cmd || AsksRegion(u) && bytes.HasPrefix(u.Ops[0].Args[2], []byte{byte(pieces.Totals)})
 }
@@ -99,14 +103,18 @@ func (r Region) Functions() (digest uint64) {
 // Complete records that the shard has all writes that other regions had acknowledged by the time at
 // (Unix ms). It does nothing if at is 0, or since no longer matches Serves. The latest call wins,
 // because the highest time may come from a wrong clock. The read lock suffices.
+//
+// The region reports the earliest such time of its shards, to tell operators how old its data may
+// be, and thus which writes it would lose if it took over.
 func (r Region) Complete(at int64, since uint64) {
 	if _, now := r.Serves(); at > 0 && since == now {
 		r.m.region.complete.Store(at)
 	}
 }
 
-// DoubtComplete clears the time of Complete if it is after latest. Otherwise, gained could lower
-// that wrong time to a plausible one. The read lock suffices.
+// DoubtComplete clears the time of Complete if it is after latest. Such a time came from a clock
+// that was ahead. It can be recognized only as long as it lies in the future, and gained could lower
+// it to one that looks plausible but is still too late. The read lock suffices.
 func (r Region) DoubtComplete(latest int64) {
 	if at := r.m.region.complete.Load(); at > latest {
 		r.m.region.complete.CompareAndSwap(at, 0)
@@ -130,13 +138,18 @@ func (r Region) Progressed(view, since uint64, all []pieces.Progress) {
 }
 
 // Holds publishes the primary's reorder buffer, which has the deltas that it has fetched from other
-// regions but cannot apply yet. held has Pieces and Rounds, and the View and Since (see Serves) for
-// which they are valid. The read lock suffices.
+// regions but cannot apply yet. The other shards of this region query it, to find out whether all
+// parts of a transaction have arrived (regions/release.go). held has the deltas (Pieces), the number
+// of completed fetches from each source (Rounds), and the View and Since (see Serves) for which
+// these are valid. The read lock suffices.
 func (r Region) Holds(held *pieces.Answer) { r.m.region.held.Store(held) }
 
 // held answers with the buffered deltas that have not been applied yet. Count is the number of
-// those that belong to a transaction. A shard that serves a slot below q.After returns only that
-// count.
+// those that belong to a transaction.
+//
+// In this query, q.After is not a log index, but the lowest slot of the asking shard, or 0. Of the
+// shards with such deltas, the one with the lowest slot assembles the transactions. A shard with a
+// lower slot than the asker therefore returns only the count, which tells the asker to stand back.
 func (r Region) held(a *pieces.Answer, q *pieces.Question) {
 	held := r.m.region.held.Load()
 	if held == nil || held.View != a.View || held.Since != a.Since {
@@ -240,7 +253,7 @@ func (r Region) compare(a *pieces.Answer, q *pieces.Question) {
 	behind, i := map[uint16]stamp.Stamp{}, 0
 	var room [4]stamp.Seen
 	newest := stamp.Vector.Newest
-	if s := r.State(); s.Merges() { // The shard has only the deltas of its own incarnation.
+	if s := r.State(); s.Merges() { // The shard keeps only the deltas that this region wrote.
 		newest = func(v stamp.Vector) stamp.Stamp { return v.Of(s.Life).Stamp }
 	}
 	for slot := range q.Slots.All() {

@@ -195,9 +195,9 @@ func (q *queue) putBack(reqs []*request) {
 
 func (q *queue) signal() { wakeUp(q.wake) }
 
-// take waits for requests and returns up to maxBytes of them, oldest first. The result is empty
-// only if an entry is urgent, and nil if the queue is closed. take calls want once with the current
-// number of requests, which it also returns, to learn how many to wait for. After the first
+// take waits for requests and returns the oldest ones, up to maxBytes but at least one. The result
+// is empty only if an entry is urgent, and nil if the queue is closed. take calls want once with the
+// current number of requests, which it also returns, to learn how many to wait for. After the first
 // request, it waits for at most maxWait.
 func (q *queue) take(maxBytes int, want func(waiting int) int, maxWait time.Duration) (got []*request, waiting int) {
 	q.mu.Lock()

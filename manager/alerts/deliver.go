@@ -200,7 +200,7 @@ func (t *Teller) send(ctx context.Context, s *state.State, m *message) (refused 
 func (t *Teller) end(s *state.State, id string, refused []string, failed error, now time.Time) ([]system.Event, error) {
 	m, name, happened := &message{}, messageField+t.channel.name, []system.Event{}
 	if !s.Other(name, m) || m.ID != id {
-		return nil, nil // another manager has taken over the message
+		return nil, nil // Another manager has already finished this message.
 	}
 	if refused != nil {
 		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("cannot send alerts by %s to %d recipient(s): %.*s", t.channel.name, len(refused), maxProblemBytes,

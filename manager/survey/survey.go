@@ -24,10 +24,10 @@ type Survey struct {
 	Machines  map[int]*host.Report  // reports of the managers that responded
 	Away      map[int]time.Duration // how long the others have been unreachable
 	Serving   map[int]bool          // the manager is unreachable, but servers are running
-	Syncing   map[int]bool          // a replica on the machine is catching up or down
+	Syncing   map[int]bool          // a shard reports its replica there as catching up or down
 	Problems  map[int][]string      // servers that are not running, with the reason
 	Shards    []Shard               // ordered by database and shard
-	Witnesses []Shard               // likewise; they vote, but do not count as shards
+	Witnesses []Shard               // likewise; one that currently leads is in Shards instead
 
 	began  time.Time
 	checks map[int]*check // by database ID

@@ -9,10 +9,17 @@ import (
 )
 
 // This file provides the actions with which package dispatch retries an operation that has had no
-// effect: its slot has migrated, the shard lacks its script, or the script needs undeclared keys or
-// all shards. A pause, or hold, is the lock on all keys, which keeps other clients out of every
-// shard, as for a script that calls KEYS or FLUSHALL. Pinning gives all attempts under that lock
-// the same time and random seed. dispatch.Shards documents the methods.
+// effect. That package decides what to try next, so that all callers share one retry policy and one
+// time budget. It knows nothing of the network or the slot map, which is why the actions are here:
+//
+//   - If the slot has migrated, AwaitMap waits for a newer slot map.
+//   - If the shard lacks a script, ShareScripts copies it from another shard.
+//   - If a script uses keys that it has not declared, DryRun finds them by running it on copies, and
+//     Learn remembers them for later calls.
+//   - If a script needs all keys, Pause keeps other clients out of every shard. It does so with a
+//     lock in the memory of each primary (hold), which ends if that primary changes (LostPause).
+//     During the pause, Ask gets each shard's result for a command such as KEYS, which the next
+//     attempt carries along. Pin gives all attempts the same time and random seed.
 
 // retrying implements dispatch.Shards for one operation. It decides nothing about retries itself.
 type retrying struct {
@@ -62,6 +69,9 @@ func (r *retrying) Run(u *fsm.Unit) error {
 	return r.s.once(u, r.send)
 }
 
+// RunFlushing runs a script that changes all keys, such as one that calls FLUSHALL. If the feature
+// level allows it, that is an atomic cross-shard transaction. Otherwise, the script runs in one
+// shard, and its flushes are repeated in the others.
 func (r *retrying) RunFlushing(u *fsm.Unit) error {
 	e := &allGroups{s: r.s, u: u, hold: r.hold}
 	r.sent = r.s.fw.n.Map()
@@ -77,9 +87,10 @@ func (r *retrying) RunFlushing(u *fsm.Unit) error {
 	return nil
 }
 
-// MayFlush is false if op is already prepared to change all keys, so that another attempt would be
-// the same. Below the feature level rules.AllKeysLock, it is also false if op carries the shards'
-// answers to a command such as KEYS, because they would be wrong after the flush.
+// MayFlush reports whether RunFlushing can help op. It cannot if op already is a transaction that
+// locks all keys in the shards' logs (LocksAllKeys), because another attempt would be the same.
+// Below the feature level for such transactions (locksAllKeys), it also cannot if op carries
+// results of Ask (askedKeys), because those would be wrong after the flush.
 func (r *retrying) MayFlush(op *fsm.Op, askedKeys bool) bool {
 	return !op.LocksAllKeys() && (!askedKeys || r.s.locksAllKeys())
 }

@@ -19,8 +19,8 @@ import (
 //
 // By default, any name refers to this service, since only one primary could be meant. Applications
 // can thus keep the name that they used with Redis. Libraries that search the list of all masters
-// (redis-py) find "mymaster" and every name that a client has asked for, because the nodes exchange
-// these. Other names need the directive "sentinel monitor NAME". If it is present, only the
+// (redis-py) find "mymaster" and up to 64 names that clients have asked for, which the nodes
+// exchange. Other names need the directive "sentinel monitor NAME". If it is present, only the
 // configured names are valid, so that a wrong name is an error as in Redis.
 
 // defaultName is the service name in Redis's sample sentinel.conf and in most applications.

@@ -15,7 +15,8 @@ import (
 //
 // This file has the configuration subcommands of an Embedded. The nodes elect their leader by their
 // own rules, and an operator must not be led to believe that these have changed. A change is
-// therefore refused with a reason, unless it requests the value that is already in effect.
+// therefore refused with a reason, unless it requests the value that is already in effect. The
+// exception is MONITOR, which accepts a new name, but ignores its address and quorum.
 
 // ownCommands returns the SENTINEL subcommands that are specific to a data node.
 func (s *Embedded) ownCommands() []*transport.Command {

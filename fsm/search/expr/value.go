@@ -81,8 +81,8 @@ func (v Value) Text() string {
 	return FormatNumber(v.Num, digits)
 }
 
-// FormatNumber formats an integer in full, and other numbers with the given significant digits, or
-// exactly if that is -1.
+// FormatNumber formats an integer that fits into 64 bits in full, and other numbers with the given
+// significant digits, or exactly if that is -1.
 func FormatNumber(x float64, digits int) string {
 	switch {
 	case math.IsNaN(x):

@@ -95,7 +95,7 @@ func (w *FailureDetector) Check(ctx context.Context, m *slots.Map) {
 	w.raiseLevel(ctx, m)
 }
 
-// addReplica adds a replica to a shard that lacks one, and reports whether there was such a shard.
+// addReplica proposes a replica for a shard that lacks one, and reports whether it has done so.
 func (w *FailureDetector) addReplica(ctx context.Context, m *slots.Map) bool {
 	n := w.n
 	for _, id := range m.GroupIDs() {
