@@ -63,7 +63,7 @@ func thawValue(f *keyspace.Frozen) {
 
 // Finish completes the incremental read, if any, that Read has left in a batch with InSteps. rlock
 // is the shard's read lock, which the caller must not hold. A caller that will not call Finish must
-// not set InSteps.
+// not set Unit.InSteps.
 func (u *Unit) Finish(rlock sync.Locker) {
 	s := u.steps
 	if s == nil {

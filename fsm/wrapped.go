@@ -138,7 +138,9 @@ func anyCommand(ops []Op, property func(*Command, [][]byte) bool) bool {
 	return false
 }
 
-// hasDeclared reports whether all keys that the commands declare are the shard's or transferred to it.
+// hasDeclared reports whether all keys that the commands declare are available here: they are in
+// this shard's slots, or another shard has sent them for a cross-shard transaction (KeyLoans). ONCE
+// and FENCE check that before they run anything, because any other key would appear to be missing.
 func (m *Machine) hasDeclared(ops []Op) bool {
 	all := true
 	for i := range ops {
@@ -182,16 +184,20 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) Status {
 	inner.bindWithin(c, c.DB, args, reply)
 	inner.nested, inner.recorded = c.nested, c.recorded || call.IsWord(c.Args[0], "ONCE")
 	if cmd.Name == "FENCE" || call.IsWord(c.Args[0], "FENCE") {
-		// ONCE without FENCE is exempt, because its log entries must keep the effect that they had
-		// at earlier feature levels.
+		// Pass on the operation's hash slots, so that a script may use keys in all of them. ONCE
+		// without FENCE does not, because its log entries must keep the effect that they had at
+		// earlier feature levels.
 		inner.across = c.across
 	}
 	if c.m.disallowsRead(&Op{Cmd: cmd, Args: args, DB: c.DB}) {
 		inner.Error(errNoMemory)
 	} else if cmd.Write == nil {
 		if !reply.Discard || reply.Full { // Only the replica that answers needs to run a fenced read.
+			// A lone read that needs an undeclared key of another shard is retried with that key. A
+			// wrapped one cannot be, because it is part of a log entry that all replicas must apply
+			// alike. As in a transaction that writes (inTx), it gets an error instead.
 			inTx := c.m.inTx
-			c.m.inTx = inTx || c.Rules().Has(rules.WrappedReads) // It cannot request keys; see lacking.
+			c.m.inTx = inTx || c.Rules().Has(rules.WrappedReads)
 			inner.readIfAllowed(cmd)
 			c.m.inTx = inTx
 		}

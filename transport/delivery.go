@@ -20,7 +20,9 @@ type Delivery interface {
 	// Publish delivers a message at all nodes, this one included, and returns the number of
 	// receivers.
 	Publish(shard bool, channel, payload []byte) int64
-	// Request has another node run Server.Execute. done gets the result, or 0, and must not block.
+	// Request sends a CLIENT TRACKING invalidation to the node that has the connection named by
+	// REDIRECT. The client receives it as a message, so it must keep its order among the others.
+	// done gets the result of Listeners.Execute at that node, or 0, and must not block.
 	Request(node string, request []byte, done func(result int64))
 	// Await waits until the messages, keyspace events and requests that this node has sent so far
 	// have reached the other nodes.
@@ -113,7 +115,8 @@ func (l Listeners) DeliverEvent(channel, payload []byte) {
 	l.srv.hub.publish(channels, channel, payload)
 }
 
-// Execute runs a request of Delivery.Request. The result is 1 if it has found its client.
+// Execute passes an invalidation from Delivery.Request to its connection. The result is 1 if that
+// connection still exists.
 func (l Listeners) Execute(request []byte) int64 {
 	if reply, err := l.srv.Answer(request); err == nil && string(reply) == ":1\r\n" {
 		return 1

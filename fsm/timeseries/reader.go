@@ -10,16 +10,18 @@ import (
 // would round sums differently in each direction.
 type reader struct {
 	series *Series
-	oldest int64   // Earlier samples are ignored when looking for a preceding sample.
-	filter *Range  // It is nil unless the range rejects samples.
-	freed  *Sample // The last number before the samples of the series, if it is known.
+	oldest int64  // Earlier samples are ignored when looking for a preceding sample.
+	filter *Range // It is nil unless the range rejects samples.
+	// freed is the last sample with a value other than NaN that retention has deleted, if it is
+	// known. Interpolation may still need it as a neighbor.
+	freed *Sample
 
 	cache [2]decodedChunk
 	gap   gap // The last result of around.
 }
 
 type decodedChunk struct {
-	number  int // The index plus one.
+	number  int // The chunk's index plus one, so that 0 means none.
 	samples []Sample
 }
 
@@ -129,7 +131,10 @@ func (g gap) at(t int64) Sample {
 type bucket struct {
 	summary
 	from, to, end int64
-	carried       bool // The summary starts with a carry, which includes any interpolation before it.
+	// carried means that the summary starts with that of samples which retention has deleted, and
+	// which a compaction rule has kept for this bucket (carry.go). It then already includes the
+	// interpolation from the start of the bucket.
+	carried bool
 }
 
 // newBucket returns the part of a bucket that lies in a range, without any samples.
@@ -137,7 +142,9 @@ func newBucket(start, duration, from, to int64) bucket {
 	return bucket{from: max(start, from), to: min(start+duration-1, to), end: min(start+duration, to)}
 }
 
-// aggregate computes an aggregator, for which it may need the bucket's neighbors.
+// aggregate computes an aggregator, for which it may need the samples around the bucket. The last
+// value of an empty bucket is the preceding one. The time-weighted average (TWA) interpolates the
+// values at both edges of the bucket.
 func (r *reader) aggregate(b *bucket, a Aggregator) float64 {
 	switch {
 	case a == aggLast && b.count == 0:

@@ -17,8 +17,8 @@ import (
 // region to join, and is empty for the first one. An error of type Later tells the leading manager
 // what the step is waiting for, and the step is then repeated.
 
-// setUpRegion makes a database the first region, or waits until it has synced from the region that
-// it joins. Its servers initiate the join themselves.
+// setUpRegion makes a database the first region, or waits until it has joined another. A new
+// database also waits for the initial sync. Its servers initiate the join themselves.
 func (b *Databases) setUpRegion(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
 	r := d.Wanted.Region
 	now, err := b.regions(ctx, s, d, at)

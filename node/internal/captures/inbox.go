@@ -21,8 +21,8 @@ import (
 // response is the stream's position: how far it has each shard's items.
 
 const (
-	// inboxWait is how long a batch waits for the items on which it depends. It stays until all of
-	// it is delivered, because other batches may in turn depend on its later items.
+	// inboxWait is how long a batch waits for the items on which it depends. Within that time, it
+	// stays until all of it is delivered, because other batches may in turn depend on its later items.
 	inboxWait = time.Second
 	// deliveryBytes limits the items in one log entry.
 	deliveryBytes = 8 << 20
