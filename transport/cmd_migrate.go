@@ -34,7 +34,7 @@ func migrateCommand() *Command {
 			"value.\n" +
 			"In `MULTI`, it runs after the data commands. `EXEC` therefore replies `EXECABORT` if a " +
 			"later command writes one of its keys, or reads one that it deletes. That check does " +
-			"not cover keys that a script has not declared.\n" +
+			"not cover keys that a script has not declared, or that `SORT` finds by a pattern.\n" +
 			"If the target rejects `AUTH` or `SELECT`, the command fails before it sends any " +
 			"key.\n" +
 			"Each call opens a new connection.\n" +

@@ -179,7 +179,7 @@ func execTx(s *Session, args [][]byte) {
 		s.executeWrapped(&tx)
 		return
 	}
-	if tx.usesMigratedKeys() {
+	if s.usesMigratedKeys(&tx) {
 		s.unwatchLater()
 		s.Error(errUsedAfterMigrate)
 		return

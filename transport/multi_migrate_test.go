@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
 )
 
 // TestMigrateInTransaction checks that a transaction either has the result that it has in Redis, or
@@ -22,6 +25,10 @@ func TestMigrateInTransaction(t *testing.T) {
 		{[]string{"-> k 0 5000 COPY", "FLUSHALL"}, refused, "1", ""},
 		{[]string{"-> k 0 5000 COPY", "EVAL return 1 k"}, refused, "1", ""},
 		{[]string{"-> k 0 5000", "-> k 0 5000 COPY", "GET k"}, refused, "1", ""},
+		{[]string{"-> k 0 5000", "SELECT 1", "SET k 2", "MOVE k 0"}, refused, "1", ""},
+		{[]string{"-> k 0 5000 COPY", "COPY other k REPLACE"}, refused, "1", ""},
+		{[]string{"-> k 0 5000 COPY", "COPY k other"}, "*2\r\n+OK\r\n:1\r\n", "1", "1"},
+		{[]string{"-> k 0 5000", "SELECT 1", "SET k 2", "SELECT 0"}, "*4\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n", "", "1"},
 		{[]string{"SET k 2", "-> k 0 5000"}, "*2\r\n+OK\r\n+OK\r\n", "", "2"},
 		{[]string{"-> k 0 5000", "SET other 2"}, "*2\r\n+OK\r\n+OK\r\n", "", "1"},
 		{[]string{"-> k 0 5000 COPY", "STRLEN k"}, "*2\r\n+OK\r\n:1\r\n", "1", "1"},
@@ -47,4 +54,21 @@ func TestMigrateInTransaction(t *testing.T) {
 			target.do("GET k", reply(tc.target))
 		})
 	}
+}
+
+// TestQueryAfterMigrate checks a query that becomes a data command in a transaction that writes.
+func TestQueryAfterMigrate(t *testing.T) {
+	query := &Command{
+		Spec:    command.Spec{Name: "TS.QUERYINDEX", Arity: -2},
+		Run:     func(s *Session, _ [][]byte) { s.Array(0) },
+		Isolate: func(*Session) (func() error, error) { return func() error { return nil }, nil },
+		InShard: func() error { return nil },
+	}
+	_, from := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}, Table: NewTable(query)})
+	_, _, to := plainServer(t)
+	c := dial(t, from)
+	c.do("MULTI", "+OK\r\n")
+	c.do("MIGRATE "+strings.Replace(to, ":", " ", 1)+" k 0 5000", "+QUEUED\r\n")
+	c.do("TS.QUERYINDEX a=b", "+QUEUED\r\n")
+	c.do("EXEC", "-"+errUsedAfterMigrate+"\r\n")
 }
