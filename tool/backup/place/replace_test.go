@@ -71,6 +71,35 @@ func TestCanceledReplacement(t *testing.T) {
 	}
 }
 
+// TestAbortKeepsNewerFile has another client store the file while a replacement is interrupted. The
+// server lacks the extension for atomic renames, but does overwrite files.
+func TestAbortKeepsNewerFile(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	closed := make(chan struct{})
+	p := open(t, startRefusing(t, func(from, to string) bool {
+		if _, err := os.Stat(from + ".old"); err != nil {
+			_ = os.Remove(to) // It may not exist.
+			return false
+		}
+		if err := os.WriteFile(to, []byte("newer"), 0o600); err != nil {
+			t.Error(err)
+		}
+		cancel()
+		<-closed
+		return true
+	})[1])
+	write(t, p, "file", []byte("first"))
+	w, err := p.Create(ctx, "file")
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = w.Close()
+	close(closed)
+	if got := string(read(t, p, "file", 0)); err == nil || got != "newer" {
+		t.Errorf("the upload ends with %v, and the file contains %q", err, got)
+	}
+}
+
 // startRefusing returns the URLs of an FTP and an SFTP server that refuse some renames.
 func startRefusing(t *testing.T, refuses func(from, to string) bool) []string {
 	ftpURL := (&ftpServer{refusesRename: refuses}).url(t, false)

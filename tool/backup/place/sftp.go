@@ -353,7 +353,13 @@ func (u *remoteFile) abort(ctx context.Context) error {
 		return nil // The file was never opened.
 	}
 	err := u.replace.restoreOld(func(old string) error {
-		err := u.r.do(ctx, func(on *session) error { return on.Rename(old, u.path) })
+		err := u.r.do(ctx, func(on *session) error {
+			// Some servers do overwrite. An existing file is newer, and may be another client's.
+			if _, err := on.Stat(u.path); !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			return on.Rename(old, u.path)
+		})
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
