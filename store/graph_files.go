@@ -89,7 +89,8 @@ func (f *graphFiles) save(g *graph, closing bool) {
 }
 
 func (f *graphFiles) write(g *graph) error {
-	// The graph's size in memory is an upper bound for that of its file.
+	// MemUsage is only an estimate of the file's size: the file omits the vectors, but includes
+	// deleted nodes.
 	if f.disk != nil && (f.disk.Full() || f.disk.Free()-f.disk.minFree.Load() < g.MemUsage()) {
 		return errors.New("too little disk space is left")
 	}

@@ -16,10 +16,10 @@ import (
 // redis-cli sends it for thousands of slots in sequence, to every primary. With a round through the
 // logs of three groups for each slot, moving a quarter of the slots would take a minute.
 //
-// A command that continues a sequence (a "row" in the code), with a later slot for the same node,
-// is therefore acknowledged when it is queued. Queued slots move in batches at most a second later,
-// and remain available at their old owner until then. Queries of the cluster state wait until the
-// queue is empty. If a batch fails, the next command of the sequence returns the error.
+// A command that continues a sequence (a "row" in the code), with the same or a later slot for the
+// same node, is therefore acknowledged when it is queued. Queued slots move in batches at most a
+// second later, and remain available at their old owner until then. Queries of the cluster state
+// wait until the queue is empty. If a batch fails, the sequence's next command returns the error.
 
 // assigning is the queue of pending slot assignments.
 type assigning struct {
