@@ -87,7 +87,9 @@ func fence(c *frame) {
 	case ops == nil || slices.ContainsFunc(ops, func(op Op) bool { return CheckFenced(op.Cmd, op.Args) != "" }):
 		c.Error(ErrFenceCommand)
 		return
-	case c.m.Scripting.dryRun != nil: // A dry run has no effect, and lacks the marks (discover.go).
+	case c.m.Scripting.dryRun != nil:
+		// A dry run only finds the keys that a script uses (discover.go). It has no effect and
+		// lacks the marks, so the token is not checked.
 	case !c.admitFenced(token, ops):
 		return
 	case at == 4:
@@ -121,6 +123,8 @@ func fence(c *frame) {
 // admitFenced reports whether the commands of FENCE may run, and otherwise writes the error.
 func (c *frame) admitFenced(token int64, ops []Op) bool {
 	m := c.m
+	// The lease and the commands' keys must be in this shard, or have been transferred to it for
+	// the running cross-shard transaction (KeyLoans.step).
 	if !m.hasDeclared(ops) || !m.serves(int(hashslot.Of(c.Args[1]))) && !m.KeyLoans.step.has(c.DB, c.Args[1]) {
 		c.decline(Skipped, Strayed) // The server has gained shards since the command was routed.
 		return false
@@ -205,7 +209,8 @@ func (a *attachment) check(l Leases, op *Op) (problem string) {
 	return problem
 }
 
-// note records a changed key. a may be nil.
+// note records a changed key, for finish. It is called for every change to a key while leases are
+// in use. Outside FENCE ATTACH, a is nil.
 func (a *attachment) note(db int, key []byte) {
 	if a == nil || db != a.lease.DB || a.seen[string(key)] || !a.accepts(key) {
 		return

@@ -49,6 +49,8 @@ type chunkReader struct {
 	words   struct{ restore, replace, absolute, idle, frequency []byte }
 }
 
+// read converts all records. Besides keys, a chunk can carry state that must follow them: the
+// latest time given to a script, the state of change captures, and cached scripts.
 func (r *chunkReader) read() ([]Op, error) {
 	w := &r.words
 	w.restore, w.replace, w.absolute, w.idle, w.frequency = []byte("RESTORE"), []byte("REPLACE"), []byte("ABSTTL"), []byte("IDLETIME"), []byte("FREQ")
@@ -89,10 +91,13 @@ func (r *chunkReader) key(kind byte) {
 	}
 }
 
+// value converts the record of a value to a RESTORE. A large value comes in parts, and a marker
+// (partOp) precedes the RESTORE of each.
 func (r *chunkReader) value(kind byte, db int, key []byte) {
 	const payload = 3
 	first, w := len(r.args), &r.words
 	r.args = append(r.args, w.restore, key, r.decimal(r.number()), nil, w.replace, w.absolute)
+	// The idle time and the LFU counter are each sent plus one, because 0 means unknown.
 	if kind&accessedKey != 0 {
 		for _, option := range [...][]byte{w.idle, w.frequency} {
 			if n := r.number(); n > 0 {
@@ -134,8 +139,9 @@ func (r *chunkReader) bytes(n uint64) (b []byte) {
 	return b
 }
 
-// reserve makes space for the keys at the start of ops that share a slot, and returns their number. A slot
-// grows by small steps, which would copy each key many times.
+// reserve makes space in the keyspace for the keys at the start of ops that share a slot, and
+// returns their number. A slot's table otherwise grows by small steps, which would copy each key
+// many times.
 func (tr *Transfer) reserve(ops []Op, slot uint16) int {
 	const worthwhile = 16 // Keys that are sent again come in random order, and mostly exist.
 	n := 1

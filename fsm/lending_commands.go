@@ -15,10 +15,12 @@ import (
 // so that large values need not travel. They are in a "note": metadata encoded as a hidden key.
 //
 // A write-back can contain commands as well as values. The participant runs them once, in the entry
-// that unlocks its keys, with the time and the feature level of the commit. It refuses none of them,
-// because it has stated its refusals with the lock. There are three sources of such commands:
+// that unlocks its keys, with the time and the feature level of the commit. It cannot refuse them,
+// because the transaction has already committed. Instead, when it locked the keys, it told the
+// coordinating shard what it would refuse, for example for lack of memory (Refusals). There are
+// three sources of such commands:
 //
-//	lending_delegate.go  a client's commands on values that have stayed with the participant
+//	lending_delegate.go  a client's commands on large values that the participant has not sent
 //	lending_excerpts.go  the effects of pops and moves, which have run on parts of the values
 //	lending_all_keys.go  FLUSHDB and the other commands that change every shard
 //
@@ -32,8 +34,9 @@ import (
 //     never stay with the participant.
 //   - Leases may end while their keys are locked, so leases and their attached keys are always
 //     transferred (lease_lending.go).
-//   - Other regions expect a change to every slot that the commit has counted, so each write that a
-//     participant runs produces one (region_tx_tags.go).
+//   - Other regions apply the transaction once they have a change to each of its slots. The commit
+//     counts those slots before the commands run, so each write that a participant runs produces a
+//     change, even if it is an empty one (region_tx_tags.go).
 //   - Restore points, snapshots and recovery see an ordinary write-back, because the commands are a
 //     note among its keys.
 //   - Slot migration waits for key locks, which last until the commands have run.
@@ -43,10 +46,12 @@ import (
 // arguments with their lengths, and a byte for NoTouch.
 const commandsName = "commands"
 
-// sentCommand is a command in a write-back.
+// sentCommand is a command in a write-back. If it has a tag, the participant produces the client's
+// reply, which the tag identifies. If the tag is zero, the coordinating shard has already replied
+// and raised the keyspace events.
 type sentCommand struct {
 	Op
-	tag   uint64 // Identifies its reply. Zero means that the coordinating shard has replied and notified.
+	tag   uint64
 	proto int
 }
 
@@ -79,12 +84,14 @@ func eachSent(text []byte, visit func(*sentCommand)) {
 	}
 }
 
-// conditions is what the commands of a write-back may depend on, apart from their keys.
+// conditions is what the commands of a write-back may depend on, apart from their keys. The
+// coordinating shard fixes these values at the commit, and the participant uses them instead of its
+// own.
 type conditions struct {
 	now       int64
 	level     rules.Level
 	databases int
-	room      int64 // Refusals.Room
+	room      int64 // The bytes that the participant could reserve when it locked; 0 is unlimited.
 }
 
 // splitCommands decodes the note.
@@ -94,7 +101,8 @@ func splitCommands(note []byte) (c conditions, commands []byte) {
 	return c, r.Rest
 }
 
-// repeat adds a command that has run here to the write-back of a participant.
+// repeat adds a command without a tag to the write-back of the participant with index lender. The
+// command repeats there a change that the coordinating shard has made.
 func (b *runningTx) repeat(lender, db int, args [][]byte) {
 	b.commands[lender] = (&sentCommand{Op: Op{DB: db, Args: args, NoTouch: true}}).append(b.commands[lender])
 }
@@ -110,8 +118,8 @@ func (l *KeyLoans) appendCommands(b *runningTx, back [][]HeldKey) {
 	}
 }
 
-// runSent runs the commands in a note. Their keys are still locked, and have their expiry again.
-// Each command with a tag adds that tag and its reply to reply.
+// runSent runs the commands in a note, at the participant. Their keys are still locked, but the
+// caller has restored their expiry. Each command with a tag adds that tag and its reply to reply.
 func (l *KeyLoans) runSent(lo *lockSet, note []byte, reply *resp.Writer, seed *Rand) {
 	m, nobody := l.m, &resp.Writer{Discard: true}
 	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
@@ -121,6 +129,7 @@ func (l *KeyLoans) runSent(lo *lockSet, note []byte, reply *resp.Writer, seed *R
 	m.now, m.runs, m.Databases.said, m.ceiling = fixed.now, fixed.level, fixed.databases, m.ceilingFor(fixed.room)
 	l.returning = lo
 	eachSent(note, func(c *sentCommand) {
+		// heard enables keyspace events, and tracker invalidates client caches (CLIENT TRACKING).
 		m.heard, m.tracker = heard && c.tag != 0, tracker
 		// Delete the keys that had expired at the commit, even if the command only reads them. They
 		// would reappear if this shard's clock is behind that of the coordinating shard.
@@ -145,7 +154,8 @@ func (l *KeyLoans) runSent(lo *lockSet, note []byte, reply *resp.Writer, seed *R
 // committed reports whether the running command belongs to a write-back, and so cannot be refused.
 func (m *Machine) committed() bool { return m.KeyLoans.returning != nil }
 
-// restoreExpiry undoes the suspension of a locked key's expiry.
+// restoreExpiry gives a locked key its expiry back. Locking moves the expiry from the keyspace into
+// the lock, so that the key cannot expire during the transaction.
 func (k *lockedKey) restoreExpiry(ks *keyspace.Keyspace) {
 	if key := []byte(k.key); k.exists && k.expireAt != 0 {
 		ks.SetExpire(k.db, hashslot.Of(key), key, k.expireAt)

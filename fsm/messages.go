@@ -7,6 +7,14 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file passes a shard's keyspace events and published messages from its state machine to the
+// node, which delivers them to subscribers.
+//
+// Some commands may yet be discarded: a read that has to run again, a script that is first tried as
+// a read, or a transaction that can be rolled back. Subscribers must not hear of those. Such a
+// command has a holder (see frame.holder), which keeps its messages, and sends them only if the
+// command counts.
+
 // Messages receives the keyspace events and published messages of a machine, in the order in which
 // they arise. Every replica reports those of the entries that it applies. The methods must not
 // block, and the byte slices are valid only until they return.
@@ -30,7 +38,8 @@ type Source struct {
 func (s Source) Answered() bool { return s.Own || s.Index == 0 }
 
 // outlet is where a machine sends messages at one moment. It does not refer to the machine, so
-// messages that were held back can be sent after the machine's lock is released.
+// messages that were held back can be sent after the machine's lock is released. If messages is
+// set, it receives everything. Otherwise, the callbacks events and publish do.
 type outlet struct {
 	from     Source
 	messages Messages
@@ -58,7 +67,8 @@ func (o outlet) event(holder *attempt, class byte, event string, db int, key []b
 	}
 }
 
-// message sends a published message, or leaves it to a holder if that is not nil.
+// message sends a published message, or leaves it to a holder if that is not nil. Messages gets it
+// on every replica, but the publish callback only on the one that answers the client.
 func (o outlet) message(holder *attempt, shard bool, channel, payload []byte) {
 	switch {
 	case o.messages == nil && (o.publish == nil || !o.from.Answered()):

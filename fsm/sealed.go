@@ -42,6 +42,9 @@ type Transfer struct {
 //	#rest <room>                       the next RESTORE has the last part
 //	#drop <ticket>                     cancels the import; its keys can then be purged
 //
+// In #some and #rest, <room> is the capacity with which the first part creates the value, and 0 for
+// later parts.
+//
 // A ticket identifies one attempt, and acts as a fencing token. A later attempt for a slot
 // supersedes an earlier one, whose chunks are then refused. Neither a deposed primary nor a delayed
 // message can thus restore outdated values. Chunks are numbered, so duplicates are ignored.
@@ -248,10 +251,13 @@ func (tr *Transfer) runInto(tx []Op, reply *resp.Writer, seed *Rand) {
 	}
 	t.chunks = piece
 	reply.Array(len(tx))
+	// A chunk may begin with the source's state of replication between regions, which is not a key.
 	if len(tx) > 1 && (Region{tr.m}).acceptMigrated(&tx[1]) {
 		reply.OK()
 		tx = append(tx[:1:1], tx[2:]...)
 	}
+	// These writes only move keys, so suspend the usual checks and notifications. The feed is the
+	// stream of effects that Redis replicas and append-only files consume.
 	refusal, feed, heard, tracker := tr.m.writeRefusal, tr.m.feed, tr.m.heard, tr.m.tracker
 	tr.bringing = true
 	tr.m.writeRefusal, tr.m.feed = NoRefusal, nil // The feed learns of the slots once they are served.
@@ -324,7 +330,8 @@ func (tr *Transfer) deleteIn(db int, set *SlotSet, budget int) (deleted int) {
 	return deleted
 }
 
-// callOff aborts all incoming and outgoing copies, so that their migrations must restart.
+// callOff aborts all incoming and outgoing copies, so that their migrations must restart. SWAPDB
+// and the switch to a restored backup call it, because they make the copied keys obsolete.
 func (tr *Transfer) callOff() {
 	tr.taking = nil
 	if tr.outgoing != nil {

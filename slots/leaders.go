@@ -82,6 +82,7 @@ func busyGroups(m *Map) map[uint32]bool {
 // denseLeader returns the node that should lead all shards under Dense, or "" if none can. In plain
 // (non-cluster) mode, that is the preferred primary of the server's initial shard, FirstGroup. In
 // cluster mode, it is the preferred primary of the most shards, and current leadership breaks ties.
+// lost holds the nodes that have been down for so long that their replicas should be replaced.
 func (m *Map) denseLeader(plain bool, lost map[string]bool) string {
 	if first := m.Groups[FirstGroup]; plain && first != nil {
 		if n := m.Nodes[first.Preferred]; n == nil || !n.mayLead() || lost[n.ID] {

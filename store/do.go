@@ -21,9 +21,11 @@ import (
 // it only reads. It blocks until the batch is answered. After an error nothing
 // was written to u.Reply.
 func (g *Group) Do(u *fsm.Unit) error {
+	// Commands such as SCRIPT KILL must not wait for the lock, which a script may hold.
 	if g.doAside(u) {
 		return nil
 	}
+	// If the node's shards share maxmemory, a batch that adds data may have to wait for eviction.
 	if growth := g.Eviction.admit(u); growth > 0 {
 		defer g.Eviction.shared.Release(growth)
 	}
@@ -38,7 +40,9 @@ func (g *Group) Do(u *fsm.Unit) error {
 		defer g.awaitDelivery()
 		return g.Participant.run(u)
 	}
+	// Another region's request for this shard's recent changes (deltas) waits until there are some.
 	g.awaitDeltas(u)
+	// Vectors are indexed in the background. Slow down writes to an index that is falling behind.
 	if g.Search.graphs.anyCongested() && u.Held == 0 {
 		if g.Search.graphs.delay(u) && u.Abandoned != nil && u.Abandoned() {
 			return ErrAbandoned
@@ -92,8 +96,9 @@ func (g *Group) doAll(u *fsm.Unit) (err error) {
 	return err
 }
 
-// awaitDelivery waits until the messages caused so far have reached the other nodes. It is called
-// before the outcome of a command or an entry is passed on. The caller holds no lock.
+// awaitDelivery waits until the Pub/Sub messages, keyspace events and cache invalidations caused so
+// far have reached the other nodes. It is called before the outcome of a command or an entry is
+// passed on. The caller holds no lock.
 func (g *Group) awaitDelivery() {
 	if g.opt.AwaitDelivery != nil {
 		g.opt.AwaitDelivery()
@@ -105,11 +110,15 @@ func (g *Group) doWrite(u *fsm.Unit) error {
 	if err := g.mayWrite(u); err != nil {
 		return err
 	}
+	// Most scripts that may write do not. They are first tried as a read, which needs no log entry.
 	if u.Tries() {
 		if answered, err := g.try(u); answered || err != nil {
 			return err
 		}
 	}
+	// A blocking command that finds no data changes nothing, so it starts to wait without a log
+	// entry. That does not apply if the shard replicates another server or region, and so refuses
+	// writes.
 	if u.Waiter != nil && g.Startup.Following() == nil && !g.Region.Now().IsCopy() {
 		if parked, err := g.Blocked.park(u); parked || err != nil {
 			return err
@@ -118,8 +127,10 @@ func (g *Group) doWrite(u *fsm.Unit) error {
 	return g.propose(u)
 }
 
-// doRead is Do for a batch that only reads.
+// doRead is Do for a batch that only reads. If something must happen first, such as a log entry, it
+// does that and tries again.
 func (g *Group) doRead(u *fsm.Unit) error {
+	// With Sweep, a read that finds an expired key fails, so that commitFirst deletes expired keys.
 	u.Sweep = g.expiry.sweeps()
 	if u.Waiter != nil && len(u.Ops) == 1 {
 		if done, err := g.Blocked.lookAndWait(u); done || err != nil {
@@ -130,6 +141,7 @@ func (g *Group) doRead(u *fsm.Unit) error {
 	if u.Reply != nil {
 		mark = len(u.Reply.Buf)
 	}
+	// A long read may leave work for Finish, so that it does not hold the lock throughout.
 	u.InSteps = true
 	defer func() { u.InSteps = false }()
 	since := uint64(0) // see Participant.beforeLockedRead
@@ -151,7 +163,7 @@ func (g *Group) doRead(u *fsm.Unit) error {
 		case read:
 			u.Finish(g.mu.RLocker())
 			if !alone || g.leased() {
-				return g.load(u)
+				return g.load(u) // caches the scripts of a read-only client, for EVALSHA
 			}
 			u.Reply.Buf = u.Reply.Buf[:mark] // the lease may have ended before the read was executed
 			continue
@@ -239,6 +251,7 @@ func (g *Group) readLocal(u *fsm.Unit, now int64) error {
 	u.Waiter = nil // only the primary serves waiters
 	g.mu.RLock()
 	err := cmp.Or(g.unusable, g.copying())
+	// Keys that a cross-shard transaction has locked may still have their old values here.
 	if err == nil && now != 0 && g.hides(u) {
 		err = ErrNotLeader // at the primary, it can wait for the new values
 	}

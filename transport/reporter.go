@@ -25,13 +25,16 @@ func (r *reporter) observe(spec *command.Spec, n int, took time.Duration, failed
 	}
 }
 
+// observeFailure reports an error separately from observe. ran is false if the command was rejected
+// before it could run.
 func (r *reporter) observeFailure(spec *command.Spec, ran bool) {
 	if o := r.observer; o != nil && spec != nil {
 		o.Failure(spec, ran)
 	}
 }
 
-// observeRuns reports commands, with one call for each run of the same command.
+// observeRuns reports the commands of a batch as successful, with one call for each run of the same
+// command. For a batch with error replies, the session calls countErrors instead.
 func (r *reporter) observeRuns(ops []fsm.Op, took time.Duration) {
 	if r.observer == nil {
 		return
@@ -56,8 +59,8 @@ func (r *reporter) observeTx(tx []fsm.Op, took time.Duration) {
 	}
 }
 
-// countErrors reports which commands failed, and with which error codes. It parses the replies, so
-// it is called only if they contain an error.
+// countErrors reports each command of a batch with its outcome, and counts the error codes. It
+// parses the replies, so it is called only if they contain an error.
 func (r *reporter) countErrors(ops []fsm.Op, replies []byte, took time.Duration) {
 	for i := range ops {
 		n := resp.Len(replies)

@@ -16,6 +16,15 @@ import (
 // (cells). At the end of the log entry, those elements get a timestamp, which is stored in the
 // key's header (head) or in per-element records (marks). Their new state is encoded as one delta
 // for each hash slot, which the other regions fetch and merge (merge.go).
+//
+// An expired key is not always deleted at once, because another region may have extended its
+// deadline concurrently. It is hidden instead: its value moves from the keyspace into the metadata,
+// either as marks or as one dump (it is then "parked"). Only the region that set the deadline
+// deletes it. With DefersExpiry, from feature level 7 on, even that region hides the key first, and
+// queues the deletion until the other regions' earlier writes have arrived (expiry.go).
+//
+// Each region also removes the obsolete metadata of its own writes (tidy), and replicates the
+// removal. It does the same for any removed or restored region whose successor it is.
 
 const (
 	// LargestPiece is the maximum size of a delta's body. A larger body is omitted, and other
@@ -50,7 +59,9 @@ func (s *Slot) Write(deeds []byte, at stamp.Stamp) (body []byte, writes uint64) 
 		k := s.open(d.db, d.name)
 		switch k.hideFields(d); {
 		case d.writes == 0 && d.expiry != nil && k.hide(d.expiry):
+			// The key has only expired. Each region hides it on its own, so nothing is replicated.
 		case d.writes == 0 && !d.replaced:
+			// No command wrote the key, but queued deletions may be due, or metadata obsolete.
 			if len(d.deletions) > 0 && k.deleteQueued(d, at, out) || len(d.tidy) > 0 && k.tidy(d.tidy, out) {
 				writes++
 			}
@@ -103,6 +114,7 @@ func (k *key) hide(lapse *mutation) bool {
 
 // write timestamps the changes to one key, stores its metadata, and adds the key to the delta.
 func (k *key) write(d *keyChanges, at stamp.Stamp, out *bodyWriter) {
+	// EXPIRE and its relatives replicate only deadlines, so a concurrent removal stays in effect.
 	if k.DefersExpiry && d.onlyDeadlines() && k.value != nil && !k.head.is(hidden) {
 		k.head.times = k.deadlinesAfter(d, at)
 		fields := k.writeCells(d, at)
@@ -123,12 +135,15 @@ func (k *key) write(d *keyChanges, at stamp.Stamp, out *bodyWriter) {
 	if !d.replaced && k.patch(d, at, out) {
 		return
 	}
+	// If recorded commands cannot be sent as a patch, send the value that they have produced.
 	if len(d.patches) > 0 && (k.shows(keyspace.KindStream) || k.shows(keyspace.KindObject)) {
 		d.replaced = true
 	} else if len(d.patches) > 0 && k.value != nil {
 		*d.touch(k.value.Kind(), nil) = cellChange{kind: k.value.Kind(), put: true}
 	}
 	var some []cells.Cell
+	// List elements are identified by stored positions (list.go). Rewrite the key if the edits
+	// cannot be applied to those, or if it is no longer a list.
 	if !d.replaced && (len(d.edits) > 0 || k.head.is(positioned) && !k.shows(keyspace.KindList)) {
 		ok := false
 		if k.shows(keyspace.KindList) {

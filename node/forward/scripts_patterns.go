@@ -15,9 +15,10 @@ import (
 )
 
 // This file predicts the undeclared keys of scripts. A script that uses such a key in another shard
-// is rolled back and runs again. Most scripts derive the names from their arguments in a fixed way,
-// such as KEYS[1] .. ':lock', so the node learns these patterns and sends later calls with the
-// keys. A wrong guess only costs time, because the script still requests what it lacks.
+// is rolled back, requests the key, and runs again with it. Most scripts derive the names from
+// their arguments in a fixed way, such as KEYS[1] .. ':lock', so the node learns these patterns and
+// sends later calls with the keys. A wrong guess only costs time, because the script still requests
+// what it lacks.
 //
 // Replies do not show whether a predicted key was used, and adding that would change log and
 // message formats. Instead, an occasional call is sent without predictions, and patterns whose keys

@@ -8,21 +8,26 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// A cross-shard read copies its values (read.go), and any number of clients can read the same large
-// key at once. Copies are therefore charged to a budget. If they do not fit, they are dropped, and
-// the keys are read again when enough memory is free.
+// A cross-shard read takes no locks at first. It copies its values from each shard and watches the
+// keys there, which is called a look, and then checks that none has changed (read.go). Any number
+// of clients can read the same large key at once, so the copies are charged to a memory budget,
+// through one meter for each read. If they do not fit, they are dropped, and the keys are read
+// again when enough memory is free.
 
 // smallCopy is the size up to which the values from one shard are not charged, so that small reads
 // never wait for large ones.
 const smallCopy = 16 << 10
 
-// lookAt is like lookOnce, but waits for memory if necessary.
+// lookAt takes a look at each shard in parts, for the client's node. If the copies exceed the
+// budget, it waits for memory and looks once more. See lookOnce for the other arguments and the
+// results.
 func (l *Coordinator) lookAt(meter *budget.Meter, parts []part, touched func(), place *fsm.Place) (looks []*look, ok bool, err error) {
 	meter.Repeat(l.stopping, func() { looks, ok, err = l.lookOnce(meter, parts, touched, place) })
 	return looks, ok, err
 }
 
-// serveLook implements svcLook.
+// serveLook implements svcLook: it takes a look at a shard that this node leads, for another node.
+// Like lookAt, it waits for memory if necessary. The copies stay charged until the request ends.
 func (l *Coordinator) serveLook(ctx context.Context, from string, r *reader) (answer []byte, err error) {
 	meter := l.servedReads.NewMeter(budget.Repeatable)
 	defer meter.CloseAfter(ctx)
@@ -40,7 +45,8 @@ func (k *look) charge(meter *budget.Meter) {
 	}
 }
 
-// charge reports whether the copies from one shard fit into the budget.
+// charge charges the copies from one shard to the budget, and reports whether they fit. answers
+// holds the replies to commands that the shard has run on its own.
 func charge(meter *budget.Meter, values []fsm.HeldKey, answers [][]byte) bool {
 	n := int(sizeOf(values))
 	for _, a := range answers {

@@ -27,9 +27,13 @@ import (
 //
 // Every attempt has a new ID, because a shard that has rejected an ID rejects it permanently.
 //
+// A transaction's keys in one shard are a part. A participant's response to a lock request is a
+// loan (fsm.Loan), which has the values and the log index of the lock.
+//
 // Transactions that need the same keys take these steps together, as the members of a batch
-// (batches.go). Unit.Held is non-zero if the transaction holds the lock on all keys, which keeps
-// all other clients out of every shard for commands such as FLUSHALL.
+// (batches.go). A member is normally one transaction (fsm.Unit), but has several if a client has
+// pipelined scripts (pipeline.go). Unit.Held is non-zero if the transaction holds the lock on all
+// keys, which keeps all other clients out of every shard for commands such as FLUSHALL.
 
 // maxValues limits the bytes of transferred values on this node. A transaction fails with
 // store.ErrOverloaded if the others already hold more. It also caps each budget for reads.
@@ -75,10 +79,14 @@ func (l *Coordinator) transact(s *operation) error {
 	err := l.retryUntil(s.Budget, func() (time.Duration, error) {
 		waited, err := l.attempt(s)
 		switch {
+		// The values that earlier transactions are copying take too much memory. Those that fail
+		// for this reason retry one at a time.
 		case err == errBacklog:
 			err = turn.await(s)
 		case s.Held != 0 && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum)):
 			err = errLockLost
+		// A shard is handing over slots, or all its keys are locked. Each retry locks keys in the
+		// other shards, so the rejected transactions share one rate of retries (pacing.go).
 		case s.Held == 0 && errors.Is(err, store.ErrUnserved):
 			if !counted {
 				l.rejected.enter()
@@ -111,8 +119,10 @@ func newID() string { return fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint6
 // transactions.
 func (l *Coordinator) attempt(s *operation) (waited time.Duration, err error) {
 	by := l.n.Map()
-	l.trim(s)
+	l.trim(s) // Leaves the pipelined scripts that should run separately to a later call.
 	parts, err := l.partsOf(s)
+	// A command can use linked keys, which it does not name: a write to a time series also updates
+	// the destinations of its compaction rules. Lock those that earlier transactions have found.
 	if s.linked == nil {
 		if s.link(l.links.foresee(parts)); s.linked != nil {
 			parts, err = l.partsOf(s)
@@ -125,6 +135,8 @@ func (l *Coordinator) attempt(s *operation) (waited time.Duration, err error) {
 		return 0, l.runInOneShard(s.Unit, parts)
 	}
 	m := l.newMember(s, parts, by)
+	// The member's turn comes when it must run a batch as its leader, or when another leader has
+	// finished the batch that it is in.
 	l.batcher.enter(m)
 	select {
 	case <-m.turn:
@@ -220,6 +232,8 @@ func (l *Coordinator) runBatch(b *batch, members []*member, parts []part) (waite
 // lockAndRun makes one attempt with a new transaction ID: it locks the participants' keys, and runs
 // the members in the coordinating shard.
 func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatingShard, in lockOrder) (waited time.Duration, err error) {
+	// The transaction's deadline is measured from this reading of the coordinating shard's logical
+	// clock. That shard rejects older transactions, so it need not remember IDs forever (ticks.go).
 	tick, err := l.tick(to.group)
 	if err != nil {
 		return 0, err
@@ -234,6 +248,8 @@ func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatin
 	defer l.end(tx.ID)
 	r := prepared{tx: tx, members: members}
 	for i := range parts {
+		// A pipeline yields to the clients that blocked on its keys, as with BLPOP, before this
+		// index of the shard's log.
 		parts[i].waitersBefore = waitersBefore(members, parts[i].group)
 		if parts[i].group == to.group {
 			r.coordinating = &parts[i]
@@ -261,10 +277,12 @@ func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatin
 	if err != nil {
 		return waited, err
 	}
+	// If a participant has reported linked keys that are not locked, start again with them.
 	if l.learnLinks(members, loans) {
 		l.abortLocks(tx, r.participants)
 		return waited, errRetryNow
 	}
+	// If the process has a memory limit, the values that running transactions copy share a budget.
 	if headroom.Limited() {
 		own := size + copiedInPlace(loans, r.participants)
 		defer l.copying.Add(-own)
@@ -275,6 +293,7 @@ func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatin
 	}
 	r.loans, r.noWait = loans, to.group != parts[len(parts)-1].group
 	sent := time.Now() // The coordinating shard, too, may wait for locks before it refuses.
+	// Large transfers are counted and named in the slow log, because a hash tag would avoid them.
 	var values []fsm.HeldKey
 	for i := 0; size > int64(l.large.threshold) && i < len(loans); i++ {
 		values = append(values, loans[i].Keys...)
@@ -316,7 +335,8 @@ func (l *Coordinator) end(id string) {
 	delete(l.ours, id)
 }
 
-// isOurs reports whether this node is still driving a transaction.
+// isOurs reports whether this node is still driving a transaction. Recovery asks that before it
+// resolves an old lock.
 func (l *Coordinator) isOurs(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -350,6 +370,8 @@ func (l *Coordinator) commit(r *prepared) error {
 			fsm.SetModes(r.loans[i].Keys, r.participants[i].keys)
 		}
 	}
+	// This is runUnits, but it also waits for the replies of commands that the participants run
+	// after the commit, on large values that they have not sent.
 	outcomes, err := l.runDelegating(r, units)
 	first := 0 // A member is sent again as a whole unless its first unit has run.
 	for _, m := range r.members {
@@ -379,7 +401,7 @@ func (l *Coordinator) commit(r *prepared) error {
 		default:
 			m.err = errRetry
 		}
-		m.s.noteLoans(r.loans)
+		m.s.noteLoans(r.loans) // A pipeline needs the indexes of its locks for waitersBefore.
 		outcomes = outcomes[len(m.s.units()):]
 	}
 	return nil

@@ -69,7 +69,7 @@ func (c *outgoing) answerAdvanced(bytes int) {
 	c.advance.note()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.received++
+	c.received++ // The check for silent connections counts this like a whole frame.
 	c.signalLocked(kindCancel, appendUint32(nil, uint32(bytes)))
 }
 
@@ -78,7 +78,7 @@ func (s *incoming) requestAdvanced(bytes int) {
 	s.advance.note()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reads++
+	s.reads++ // As in answerAdvanced.
 	s.signalLocked(kindWorking, appendUint32(nil, uint32(bytes)))
 }
 
@@ -90,7 +90,8 @@ func (m *Mux) noticeArrived(o *outbox, body []byte) {
 	}
 }
 
-// Delivered returns about how many bytes of large messages this node has sent to others.
+// Delivered returns about how many bytes of large messages this node has sent to others. A test of
+// the node's network uses it to credit other traffic that fills the link.
 func (m *Mux) Delivered() uint64 { return m.delivered.Load() }
 
 // TransferContext is like context.WithTimeout for a call that may carry much data, or wait for its
@@ -110,7 +111,8 @@ func (m *Mux) TransferContext(parent context.Context, nodeID string, timeout tim
 	return ctx, func() { timer.Stop(); cancel() }
 }
 
-// extend restarts the timer of a call that is still pending.
+// extend restarts the timer of a call that is still pending. It is called instead of failing the
+// call if its timeout expires while a transfer advances.
 func (c *outgoing) extend(k *call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,7 +150,7 @@ func (o *outbox) signalLocked(kind byte, body []byte) {
 }
 
 // SendingTo reports whether a transfer has advanced within d on the connection that carries
-// heartbeats to a member.
+// heartbeats to a member. The leader's failure detector counts that as an answer from the member.
 func (g *GroupTransport) SendingTo(id raft.ServerID, target raft.ServerAddress, d time.Duration) bool {
 	c := g.connection(id, target)
 	return c != nil && c.advance.within(d)

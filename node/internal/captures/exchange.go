@@ -20,7 +20,7 @@ import (
 // catalogRole holds everything whose change calls for another exchange.
 type catalogRole struct {
 	version           uint64
-	master, secondary bool
+	master, secondary bool   // The shard has the master; it is in a secondary region.
 	mapEpoch          uint64 // It rises with each new shard or primary.
 }
 
@@ -64,7 +64,8 @@ func (c *Captures) exchangeLoop(ctx context.Context, g *store.Group, wake <-chan
 	}
 }
 
-// compare exchanges one shard's copy with the master.
+// compare shows one shard's copy to the master's shard, which raises its version if the copy is
+// ahead. If the master is then newer or different, compare gives it to the shard.
 func (c *Captures) compare(ctx context.Context, shard uint32, own catalog.Catalog) error {
 	master, err := c.askAt(ctx, fsm.CatalogSlot, request{Catalog: own})
 	if err == nil && master.Catalog.Contradicts(own) {

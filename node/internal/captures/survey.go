@@ -17,8 +17,9 @@ import (
 
 // This file collects the state of change capture (CHANGES) from all shards, because no single shard
 // knows whether a capture's Redis stream is up to date. Each reports its copy of the catalog (the
-// definitions) and its outboxes (the changes that await delivery). Positions are comparable only
-// within one epoch, and a new epoch begins whenever changes may have been lost.
+// definitions) and its outboxes (the changes that await delivery). A position says which changes a
+// stream has received. Positions are comparable only within one epoch, and a new epoch begins
+// whenever changes may have been lost.
 
 // slotMap returns the slot map, which is empty on a standalone node.
 func (c *Captures) slotMap() (*slots.Map, error) {
@@ -78,6 +79,8 @@ func (c *Captures) surveyAll(ctx context.Context, offer catalog.Catalog) (survey
 	return s, cmp.Or(cmp.Or(errs...), c.checkCoverage(m, s))
 }
 
+// checkCoverage returns errMigrating if none of the surveyed shards serves some assigned slot. A
+// shard whose Slots is nil serves all.
 func (c *Captures) checkCoverage(m *slots.Map, s survey) error {
 	var served fsm.SlotSet
 	for _, shard := range s {
@@ -105,7 +108,8 @@ func (s survey) newest() *status {
 	return cmp.Or(newest, &status{})
 }
 
-// stream is fsm.Captures.Stream for all shards.
+// stream returns the status of a capture's stream from the shard that serves it, or nil. occupied
+// means that the stream cannot be created because another key has its name.
 func (s survey) stream(id uint64) (found *fsm.StreamStatus, occupied bool) {
 	for _, shard := range s {
 		o := shard.Outboxes[id]
@@ -116,8 +120,9 @@ func (s survey) stream(id uint64) (found *fsm.StreamStatus, occupied bool) {
 
 var errUnsettled = errors.New("the shards do not agree on the capture yet")
 
-// recorded returns the position at which a stream has all that the shards had recorded. If some are
-// in an earlier epoch, it moves them to the latest and fails.
+// recorded returns the position at which a stream has all that the shards had recorded. CHANGES
+// HEAD waits for the stream to reach it. If some shards are in an earlier epoch, recorded moves
+// them to the latest and fails. It also fails in a secondary region, which records no changes.
 func (c *Captures) recorded(ctx context.Context, s survey, id uint64) (goal capture.Position, err error) {
 	for _, shard := range s {
 		o, known := shard.Outboxes[id]

@@ -82,7 +82,9 @@ func (w MapWriter) AwaitApplied(ctx context.Context, made func(*slots.Map) bool)
 	return ctx.Err()
 }
 
-// NewestHas reports whether the newest slot map satisfies made.
+// NewestHas reports whether the newest slot map satisfies made. It asks the control group's leader
+// for the newest version, and waits until this node has applied it. If ctx ends or the node stops
+// first, the result describes the local map.
 func (w MapWriter) NewestHas(ctx context.Context, made func(*slots.Map) bool) bool {
 	for {
 		version, known := w.NewestVersion(ctx)
@@ -115,7 +117,8 @@ func (w MapWriter) AssignFree(ctx context.Context, id string, its []slots.Range)
 	})
 }
 
-// ReclaimFree assigns to this node those of the given slots that are unassigned.
+// ReclaimFree assigns to this node those of the given slots that are unassigned. A node that gives
+// up its slots in order to leave its cluster calls it if it has to stay.
 func (w MapWriter) ReclaimFree(ctx context.Context, own []slots.Range) error {
 	m := w.Map()
 	free := slots.RangesWhere(func(slot int) bool {

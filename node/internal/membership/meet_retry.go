@@ -50,7 +50,7 @@ type meeting struct {
 	noted bool
 
 	callOff context.CancelFunc
-	silent  chan struct{} // Closed when the target first fails to respond.
+	silent  chan struct{} // Closed when the target first fails to respond, so that MEET replies.
 	once    sync.Once
 	done    chan struct{} // Closed when the meeting ends.
 	err     error         // Valid once done is closed.
@@ -133,6 +133,8 @@ func (j *Join) AwaitMet(ctx context.Context, id string) {
 func (j *Join) attend(ctx context.Context, m *meeting) {
 	m.err = j.keepMeeting(ctx, m)
 	j.meetings.remove(m)
+	// To merge two clusters, this node sends its other members ahead, and follows once they have
+	// left. Stop waiting for them.
 	if m.err != nil || j.Met() == nil {
 		j.ahead.forget()
 	}
@@ -149,6 +151,9 @@ func (j *Join) attend(ctx context.Context, m *meeting) {
 	close(m.done)
 }
 
+// keepMeeting repeats the attempt to meet the target until it succeeds, is canceled, times out or
+// is refused. A refusal (permanentError) is final at once if it is marked as sure. Any other may
+// have a transient cause, and is final only if refusals continue for meetSure.
 func (j *Join) keepMeeting(ctx context.Context, m *meeting) error {
 	answered, logged := m.began, m.began // Times of the last response and the last log line.
 	var refused time.Time                // Start of the current series of refusals, or zero.
@@ -187,7 +192,7 @@ func (j *Join) keepMeeting(ctx context.Context, m *meeting) error {
 			logged = now
 			j.n.Log.Info("the nodes have not met yet", "address", m.addr, "reason", err)
 		}
-		if errors.Is(err, errNotYet) {
+		if errors.Is(err, errNotYet) { // The meeting is under way, so poll without a long delay.
 			j.n.Sleep(ctx, askJoining)
 			continue
 		}

@@ -59,8 +59,8 @@ type verdict struct {
 
 // firsthand is the control leader's own knowledge of other nodes.
 type firsthand interface {
-	gone(node string) bool
-	shortage(node string) store.Shortage
+	gone(node string) bool               // Whether its process has recently exited.
+	shortage(node string) store.Shortage // The last known state of its disk.
 }
 
 // judge records a node's report and returns the state of all groups.
@@ -88,7 +88,8 @@ func (r *reports) judge(m *slots.Map, from string, report redundancyReport, know
 	return &a
 }
 
-// outdate marks a node's report as outdated.
+// outdate marks the report of a node that has disconnected, because the node may return as a new
+// process. Its own status then counts as unreported until its next report.
 func (r *reports) outdate(node string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,6 +99,9 @@ func (r *reports) outdate(node string) {
 	}
 }
 
+// verdictLocked evaluates all reports. The result says what keeps the cluster from being fully
+// redundant (Lacks, which is empty if nothing does), which disks are full, and which releases the
+// nodes run. It also has the smallest memory share that any node reports for each shard.
 func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *verdict {
 	v := &verdict{of: m, at: now, disks: map[string]store.Shortage{}, shares: map[string]map[uint32]groupShare{},
 		common: redundancyAnswer{Version: m.Version, Life: lifeOfReports(m), Brief: true, Disks: map[string]store.Shortage{}}}
@@ -179,7 +183,8 @@ func lacking(m *slots.Map, groups map[uint32]groupReport, why []string) string {
 }
 
 // ofGroups returns the recent report of each group's newest leader, if it refers to at least the
-// map version that since returns.
+// map version that since returns. Replica placement uses it to see how far each group has come
+// since its last placement change.
 func (r *reports) ofGroups(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport {
 	r.mu.Lock()
 	defer r.mu.Unlock()

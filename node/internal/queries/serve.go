@@ -28,9 +28,12 @@ const (
 	deleteBatch    = 1000
 )
 
+// refuse returns an answer that makes the client's command fail with the given error reply.
 func refuse(reply string) ([]byte, error) { return append([]byte{refused}, reply...), nil }
 
-// serveQuery implements core.SvcQuery. It returns an error if another attempt may succeed.
+// serveQuery implements core.SvcQuery. The first byte of an answer tells whether the shard has
+// answered, has refused, has another definition of the index, or is still building it. serveQuery
+// returns an error if another attempt may succeed.
 func (q *Queries) serveQuery(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	r := &wire.Reader{Rest: body}
 	shard, asked := uint32(r.Number()), readQuestion(r)
@@ -57,13 +60,16 @@ func (q *Queries) serveQuery(ctx context.Context, _ string, body []byte) ([]byte
 	return answer, err
 }
 
+// shardQuery is a question together with the shard that must answer it.
 type shardQuery struct {
 	*question
-	g        *store.Group
-	suffices func(*search.Index) bool // See store.IndexRead.
+	g *store.Group
+	// suffices, if set, reports whether an index that is still being built can already answer.
+	suffices func(*search.Index) bool
 }
 
-// read runs on the index, and starts the answer.
+// read calls run with a reader of the index, and returns the start of the answer, which lists the
+// served slots.
 func (s shardQuery) read(ctx context.Context, run func(*search.Reader)) ([]byte, error) {
 	wait := time.Duration(s.waitMs) * time.Millisecond
 	served, err := s.g.Search.Read(ctx, store.IndexRead{
@@ -80,6 +86,8 @@ func (s shardQuery) answer(ctx context.Context) ([]byte, error) {
 		return s.rows(ctx, x.QuerySchema())
 	case s.kind == tagValues && len(s.args) == 1:
 		return s.tags(ctx, x.Schema.Field(s.args[0]))
+	// An index with SKIPINITIALSCAN also contains older keys here, which Redis would not have
+	// indexed and so would not delete.
 	case s.kind == deleteAll && x.Schema.SkipInitialScan: // A node of release 0.7.0 may ask.
 		return refuse(errSkippedKeys.Error())
 	case s.kind == deleteAll:
@@ -104,6 +112,11 @@ func (q *question) parse(s *schema.Schema) (*request.Request, error) {
 	}
 }
 
+// rows answers FT.SEARCH, FT.AGGREGATE and FT.HYBRID with this shard's part of the result.
+//
+// Some scores depend on statistics of the whole index, such as the number of documents that contain
+// a word. With several shards, the client's node therefore first asks each for its statistics
+// (wantsStatistics), and then repeats the question with their sum.
 func (s shardQuery) rows(ctx context.Context, of *schema.Schema) ([]byte, error) {
 	req, err := s.parse(of)
 	if err != nil {
@@ -124,6 +137,7 @@ func (s shardQuery) rows(ctx context.Context, of *schema.Schema) ([]byte, error)
 	return rows.Append(answer), nil
 }
 
+// tags answers FT.TAGVALS with the values of a tag field in this shard.
 func (s shardQuery) tags(ctx context.Context, f *schema.Field) ([]byte, error) {
 	switch {
 	case f == nil:
@@ -137,7 +151,8 @@ func (s shardQuery) tags(ctx context.Context, f *schema.Field) ([]byte, error) {
 	return wire.AppendStrings(answer, tags), err
 }
 
-// delete deletes one batch of documents, as a client's DEL commands would.
+// delete deletes one batch of documents for FT.DROPINDEX DD, as a client's DEL commands would. The
+// answer has an extra byte if documents may be left, and the client's node then asks again.
 func (s shardQuery) delete(ctx context.Context) ([]byte, error) {
 	var keys []string
 	answer, err := s.read(ctx, func(r *search.Reader) { keys = r.Keys(deleteBatch) })
