@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file supports commands that concern all shards of a server in plain mode.
+// This file supports commands that concern all shards of a server in plain mode, in which the
+// shards appear to clients as a single Redis server.
 //
 // A command on all keys runs on each shard at a different time, and slots may migrate in between.
 // Each shard therefore reports the slots that it serves in the same transaction, and the caller
@@ -53,7 +54,7 @@ func ParseServed(text []byte) (slots SlotSet, epoch uint64, err error) {
 }
 
 // ServedIn returns the slots that a shard served when it wrote the snapshot r, or nil for all
-// slots. It reads only the beginning of the snapshot.
+// slots. It reads only the beginning of the snapshot. The log archive uses it on its snapshots.
 func ServedIn(r io.Reader) (*SlotSet, error) {
 	for d := rdb.NewDecoder(r); ; {
 		rec, err := d.Next()
@@ -92,7 +93,7 @@ func (s *SlotSet) All() bool {
 }
 
 // Strayed reports whether the server is in plain mode and the key belongs to another shard. This
-// machine does not see changes to such a key.
+// machine does not see changes to such a key. WATCH therefore treats it as changed.
 func (m *Machine) Strayed(key []byte) bool {
 	return m.owned != nil && !m.slotted && !m.owned.Has(hashslot.Of(key))
 }
@@ -115,6 +116,7 @@ func Swap(number uint64, a, b int) Op {
 // swapOnce implements #swapdb number index1 index2.
 func swapOnce(c *frame) {
 	number, err := strconv.ParseUint(string(c.Args[1]), 10, 64)
+	// said is the number of databases that was last logged, and early applies until there is one.
 	all := c.m.Databases.early
 	if c.m.Databases.said > 0 {
 		all = keyspace.MostDatabases // The client's node has checked the indexes.

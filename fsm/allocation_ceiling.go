@@ -48,11 +48,12 @@ func (m *Machine) Ceiling(free int64) []Op {
 	return []Op{{Cmd: ceilingCommand, Slot: -1, Args: [][]byte{[]byte("#ceiling"), strconv.AppendInt(nil, ceiling, 10)}}}
 }
 
-// Reservable lowers free to what maxmemory allows. The result is never zero, which would mean no
-// limit. It depends on this node's state, so Apply must not call it.
+// Reservable lowers free to what maxmemory allows. It returns -1 instead of zero, which would mean
+// no limit. It depends on this node's state, so Apply must not call it.
 func (m *Machine) Reservable(free int64) int64 {
 	switch l := m.Limit(0); {
 	case l.Max == 0:
+	// Elsewhere means that the node can evict keys, even if this shard has none.
 	case l.Elsewhere || m.CanEvict(&l): // As after any write, eviction then restores the limit.
 		free = min(free, m.memory.Load().Max-StartupMemory)
 	default:
@@ -75,7 +76,8 @@ func setCeiling(c *frame) {
 	}
 }
 
-// mayReserve serves WriteCall.Reserve. Keyspace.Used omits the keys that are being modified.
+// mayReserve serves WriteCall.Reserve. If the bytes fit below the ceiling, it may wait for a
+// garbage collection to make room for them. Keyspace.Used omits the keys that are being modified.
 func (m *Machine) mayReserve(bytes int64) bool {
 	if m.ceiling > 0 && m.ks.Used()+bytes > m.ceiling {
 		return false

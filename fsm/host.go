@@ -15,6 +15,11 @@ import (
 // replication to other regions. A frame is the machine's state for one running command.
 // KeyLoans.step holds the keys that other shards have transferred to a running cross-shard
 // transaction, and the feed collects the effects of writes as commands.
+//
+// Not all commands come from clients. Machine.following is the external server that the shard
+// replicates, if any. streaming is set while commands from that server or from another region run,
+// and foreign while another server's append-only file is replayed. A scratch machine is not a
+// shard: it holds copies of the values for one cross-shard read.
 
 // callHost implements call.Host, which documents the methods. It is all that a handler can reach of
 // the machine.
@@ -24,8 +29,10 @@ var _ call.ExtendedHost = callHost{}
 
 func (h callHost) Shard() call.Shard {
 	m := h.f.m
-	// Other regions may be at a lower feature level, so their commands (streaming, but not
-	// following) always create filters with the earlier hash. See hash.go in package sketchcmd.
+	// Sketches, such as Bloom filters, use either Redis's hash function or Quorate's earlier one.
+	// Commands that are repeated from elsewhere must create them with the same hash as at their
+	// source. Other regions may be at a lower feature level, so their commands (streaming, but not
+	// following) always use the earlier hash. See hash.go in package sketchcmd.
 	s := call.Shard{
 		Databases: m.Databases.number(), Cluster: m.slotted, Replaying: m.Scripting.verbatim(), Stats: m.Stats,
 		Partial:     m.owned != nil && !m.owned.All(),
@@ -47,6 +54,10 @@ func (h callHost) KeepsExpired() bool {
 	return m.streaming || m.Transfer.bringing && (m.region.state.Has() || m.runs.Has(rules.OwnerExpires))
 }
 
+// SawExpired marks a read that has hidden expired data as aged, if the log's time (Machine.now) has
+// not reached the expiry yet. The read then runs again after the time is committed, because a later
+// primary with a slower clock could show the data again. With sweep, that happens for a committed
+// expiry too, so that the new entry deletes expired keys.
 func (h callHost) SawExpired(at int64) {
 	if f := h.f; at > f.m.now || f.sweep {
 		f.aged = true
@@ -63,6 +74,10 @@ func (h callHost) Expire(db int, slot uint16, key []byte, e *keyspace.Entry) *ke
 	return m.ks.DB(db).Find(slot, key)
 }
 
+// Changed passes an ordinary change to Machine.modified. The other kinds, such as a change to a
+// consumer group, are quiet: WATCH and client-side caches ignore them. They must still reach the
+// mechanisms that copy the key, and most also count for the replicas' digest (mix) and invalidate
+// cross-shard reads of the key (touchLooks).
 func (h callHost) Changed(db int, key []byte, change call.Change) {
 	m := h.f.m
 	switch change {
@@ -77,6 +92,8 @@ func (h callHost) Changed(db int, key []byte, change call.Change) {
 		m.changed++
 		m.Waiting.watches.touchLooks(db, key, change == call.WakingChange)
 	}
+	// If a cross-shard transaction has only a part of the value, the key's shard may have to repeat
+	// the change. If the key is this shard's own, the feed needs its new value.
 	m.KeyLoans.step.noteQuiet(db, key)
 	if b := m.KeyLoans.step; b != nil && b.noting && !b.has(db, key) && m.runs.Has(rules.QuietEffects) {
 		b.noted = append(b.noted, watchedKey{db, string(key)}) // See runMixed.
@@ -152,6 +169,11 @@ func (h callHost) LogDeniedKey(key string) {
 	}
 }
 
+// KeyRequester returns the function with which a command asks for a key that its arguments do not
+// name, or nil if all keys are available. A key that is locked or in another shard is added to the
+// wanted keys, and the machine then discards this run and repeats it with them. The function
+// returns false if the command cannot request the key. A dry run, which only finds out which keys a
+// script uses, fetches the key at once.
 func (h callHost) KeyRequester(logged bool) func(key []byte) bool {
 	m, db := h.f.m, h.f.DB
 	if d := m.Scripting.dryRun; d != nil {
@@ -188,6 +210,10 @@ func (r callRegions) WritesAlone(key []byte) bool {
 	return !r.ActiveActive() || r.m.region.state.Homes.writer(key) == ThisRegion
 }
 
+// ClaimMutations reports whether the handler must describe its changes with Record. In an
+// active-active database, each write yields mutation records, which list the elements that it has
+// changed, so that regions can merge concurrent writes. They are normally derived from the
+// command's effects, and setting said turns that off for this command.
 func (r callRegions) ClaimMutations() bool {
 	if !r.ActiveActive() {
 		return false
@@ -196,6 +222,9 @@ func (r callRegions) ClaimMutations() bool {
 	return true
 }
 
+// Record keeps a mutation record until the end of the entry, if this shard timestamps the key's
+// changes for other regions (stamps). It also keeps that of a transferred key, which returns to its
+// shard with the record. If writes is false, the record may result in no change.
 func (r callRegions) Record(db int, key, record []byte, writes bool) {
 	slot, e := hashslot.Of(key), &r.m.region.effects
 	if borrowed := r.m.KeyLoans.step.has(db, key); borrowed || Region(r).stamps(db, slot, key) {

@@ -54,7 +54,7 @@ type leaseState struct {
 	sweep     bool        // Attached keys may have become deletable.
 	authority authority   // As of the last settle.
 
-	// These hold work for endEntry.
+	// These hold work for endEntry, which starts and stops the countdowns of leases.
 	arrived   []*lease.Record // New leases.
 	reviewAll bool            // The authority has changed.
 
@@ -136,6 +136,8 @@ func (l Leases) maintains(db int, key []byte) bool {
 	if db == keyspace.Aside || m.Transfer.bringing || m.streaming && m.following == nil || !m.level.Has(rules.Leases) {
 		return false
 	}
+	// Another shard's key, which was transferred to the running cross-shard transaction, has a mark
+	// here only if that was transferred too.
 	if b := m.KeyLoans.step; b.has(db, key) {
 		return b.has(keyspace.Aside, markName(db, key))
 	}
@@ -172,7 +174,8 @@ func (l Leases) created(db int, key []byte) {
 	}
 }
 
-// flushed removes the marks of a database that has been emptied, except for the incoming slots.
+// flushed removes the marks of a database that has been emptied, except in the slots that the shard
+// is importing (incoming).
 func (l Leases) flushed(db int, incoming *SlotSet) {
 	for _, k := range l.keysIn(db) {
 		if incoming == nil || !incoming.Has(k.Slot()) {
@@ -182,6 +185,7 @@ func (l Leases) flushed(db int, incoming *SlotSet) {
 }
 
 // deleteIn removes all marks of a database, and deletes the marked keys that the shard serves.
+// SWAPDB calls it, because marks cannot follow their keys to another database.
 func (l Leases) deleteIn(db int) {
 	for _, k := range l.keysIn(db) {
 		if l.m.serves(int(k.Slot())) {
@@ -269,6 +273,8 @@ func (l Leases) reindex() {
 			continue
 		}
 		l.sweep = true
+		// Redis replicas and append-only files get no marked keys, so they may gain or lose this
+		// one.
 		exports{l.m}.markChanged(watchedKey{k.DB, k.Name}, old != nil)
 		if r := l.index.Set(k, mark); mark.IsLease() {
 			l.arrived = append(l.arrived, r)

@@ -58,8 +58,9 @@ func inferResult(reply []byte) Result {
 	return Result{}
 }
 
-// inferMoved reports whether a blocked command that was served elsewhere must be sent again. Such a
-// command runs no script, so its reply cannot be forged.
+// inferMoved reports whether a blocked command that has waited on another node must be sent again,
+// because its slot has left that shard. Such a command runs no script, so its reply cannot be
+// forged.
 func inferMoved(reply []byte) bool { return HasStrayed(reply) }
 
 // EscapeReplies alters the errors of scripts that a region of an earlier release would take for a
@@ -78,7 +79,9 @@ func (u *Unit) EscapeReplies() {
 	u.Reply.Buf = w.Buf
 }
 
-// wantsPrefix starts the reply of an operation that lacks keys or answers.
+// wantsPrefix starts the error with which an operation requests what it lacks (Wants): keys that it
+// has not declared, or the replies to commands that its shard cannot answer alone, such as KEYS or
+// PUBSUB. The request follows in base64.
 const wantsPrefix = "WANTS "
 
 // WantsStart is the prefix of every reply for which WantsOf is not nil.
@@ -100,8 +103,14 @@ func distinguish(w *resp.Writer, mark int) {
 	}
 }
 
-// distinguishResult calls distinguish below rules.TypedResults. If the script has written, it also
-// extends any other error that would make a node run the script again. ONCE stores the result.
+// distinguishResult keeps a script's own error, which starts at mark, from being taken for a
+// request to run the script again. Below the feature level rules.TypedResults, nodes may still
+// decide that from the text, and a script can return any text.
+//
+// It always calls distinguish. If the script has written, a retry would repeat its writes, so it
+// also extends any other error that would cause one, until the text no longer matches. The level
+// decides, and not the node's release, because ONCE, which makes retries idempotent, stores the
+// reply, so that must be the same on all replicas.
 func (h *scriptHost) distinguishResult(mark int) {
 	if h.rules().Has(rules.TypedResults) {
 		return
@@ -147,7 +156,8 @@ func RunsAgain(reply []byte) bool {
 	return len(reply) > 0 && reply[0] == '-' && (WantsOf(reply) != nil || HasStrayed(reply) || HasNoScript(reply) || NeedsHold(reply))
 }
 
-// HasStrayed reports whether reply is the error Strayed.
+// HasStrayed reports whether reply is the error Strayed, which an operation gets if it was skipped,
+// for example because its slot has left the shard.
 //
 // Deprecated: Use Op.Result, because a script can return any reply.
 func HasStrayed(reply []byte) bool {
@@ -178,7 +188,9 @@ func WasKilled(reply []byte) bool { return bytes.HasPrefix(reply, []byte("-"+kil
 // Deprecated: Use Op.Result, because a script can return any reply.
 func IsPanicReply(reply []byte) bool { return string(reply) == "-"+errPoison+"\r\n" }
 
-// EndsAfter ends a batch after operation i, unless later, the replies after it, show an effect.
+// EndsAfter treats the operations after index i as not run, so that the caller can drop their
+// replies, which are in later. It changes nothing and returns false if one of them may have
+// written, or the batch is blocked.
 //
 // Deprecated: Use CanEndAfter.
 func (u *Unit) EndsAfter(i int, later [][]byte) bool {

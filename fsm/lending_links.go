@@ -14,6 +14,11 @@ import (
 // values that link to other keys, as a time series does to the destinations of its compaction
 // rules.
 //
+// The transaction itself runs in another shard, its coordinating shard. A participant locks the
+// requested keys, and answers with a Loan, which has what it sends for each key: the value, a part
+// of it, or nothing if the value stays. After the commit, it receives a write-back with the new
+// values and the delegated commands, which also unlocks the keys.
+//
 // A value with links (linked_keys.go) can stay with its participant only together with the keys that
 // it links to, because a delegated command cannot request them. A participant reports those that a
 // transaction has not locked, and the transaction begins again with them. They must share a slot,
@@ -26,9 +31,10 @@ import (
 // has none of its own, so only leftover links of rules that have ended can exceed it.
 const maxLinked = 64
 
-// linksName names the note (noteFor) with the Links of a participant's keys. For each such key, it
-// has the position in Loan.Keys, what was sent and the number of links, as uvarints, and then the
-// linked keys with their lengths.
+// linksName names the note in which a participant reports missing links. A note is metadata that
+// travels as an extra key of a Loan (noteFor). For each key with such links, it has the position in
+// Loan.Keys, what was sent for the key (a sending) and the number of links, as uvarints, and then
+// the linked keys with their lengths.
 const linksName = "links"
 
 // linker is an object that names other keys. key is its own.
@@ -64,7 +70,9 @@ func (l *KeyLoans) reachable(k *NeededKey) [][]byte {
 }
 
 // tieLinked reports whether the key at position i and those that its links reach can all stay with
-// the participant. It marks them as tied, so that all stay or none (KeyLoans.Offers).
+// the participant. KeyLoans.Offers calls it while it decides what to send for each requested key
+// (its Offer). It marks the requested ones among them as tied, so that all stay or none. If some
+// are not requested, it records the links in offers[i] for noteLinks.
 func (l *KeyLoans) tieLinked(all *neededKeys, offers []Offer, i int) bool {
 	k := &all.keys[i]
 	reached := l.reachable(k)
@@ -84,7 +92,7 @@ func (l *KeyLoans) tieLinked(all *neededKeys, offers []Offer, i int) bool {
 	return stays
 }
 
-// noteLinks adds the note if some linked keys are not locked.
+// noteLinks adds the note to a participant's answer if some linked keys are not locked.
 func noteLinks(lent *Loan, offers []Offer) {
 	var text []byte
 	for i, o := range offers {
@@ -106,9 +114,11 @@ type Links struct {
 	To   []NeededKey
 }
 
-// MissingLinks returns the links that a transaction must lock before it can run. Those are the
-// links of values that have stayed with the participant. If the transaction reads through links
-// (reads), they are all links, because a read cannot request keys in a transaction that writes.
+// MissingLinks decodes the note, and returns the links that a transaction must lock before it can
+// run. Those are the links of values that have stayed with the participant. If a value was sent, a
+// write can request its linked keys when it needs them. A read cannot do so in a transaction that
+// writes, so all links are returned if reads is set, which means that a read of the transaction may
+// follow links.
 func (lo *Loan) MissingLinks(reads bool) (all []Links) {
 	for _, text := range notesIn(lo.Keys, linksName) {
 		for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {
@@ -125,7 +135,9 @@ func (lo *Loan) MissingLinks(reads bool) (all []Links) {
 	return all
 }
 
-// AppendLinked appends to the keys of a Plan those linked keys that no command names.
+// AppendLinked adds to the keys that a transaction will lock those linked keys that no command
+// names. The client's node calls it with the links that participants have reported. The keys are
+// locked for writing if one of ops may change linked keys.
 func AppendLinked(keys, linked []NeededKey, ops []*Op) []NeededKey {
 	if len(linked) == 0 {
 		return keys
@@ -141,7 +153,9 @@ func AppendLinked(keys, linked []NeededKey, ops []*Op) []NeededKey {
 	return all.keys
 }
 
-// writesBack reports whether the running write-back has locked a key in a sufficient mode.
+// writesBack reports whether the running write-back has locked a key in a sufficient mode. This
+// lets a delegated command use the linked keys of its value, although they are still locked
+// (KeyLoans.here).
 func (l *KeyLoans) writesBack(db int, key []byte, writes bool) bool {
 	k := l.locked[watchedKey{db, string(key)}]
 	return k != nil && k.set == l.returning && (k.writes || !writes)

@@ -29,7 +29,8 @@ const (
 	Panicked
 )
 
-// With these statuses, the operation has had no effect and may run again.
+// With these statuses, the operation has had no effect and may run again. Package dispatch
+// describes what the sender does before the next attempt.
 const (
 	// WrongRegion means that another region is the primary region of its keys.
 	WrongRegion Status = iota + Panicked + 1
@@ -39,7 +40,8 @@ const (
 	NeedsScript
 	// NeedsKeys means that it has used undeclared keys, or asked which keys exist.
 	NeedsKeys
-	// NeedsAnswers means that its script has called PUBSUB or COMMAND.
+	// NeedsAnswers means that its script has called PUBSUB or COMMAND. The client's node runs
+	// those, and sends their replies (the answers) with the next attempt.
 	NeedsAnswers
 	// NeedsAllShards means that its script has called FLUSHALL, FLUSHDB or SWAPDB.
 	NeedsAllShards
@@ -49,7 +51,7 @@ const (
 // error, or ended before the operation (see Unit.Ran).
 type Result struct {
 	Status Status
-	Wants  *Wants // Set only for NeedsKeys and NeedsAnswers.
+	Wants  *Wants // The keys or commands that it needs. Set only for NeedsKeys and NeedsAnswers.
 }
 
 // Retryable reports whether the operation should run again in this region.

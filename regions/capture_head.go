@@ -49,6 +49,8 @@ func (r *Regions) ForwardHead(ctx context.Context, db int, name []byte) (string,
 // tryHead returns errNotPrimary during a switchover.
 func (r *Regions) tryHead(ctx context.Context, request *headRequest) (string, error) {
 	s := r.membership.now()
+	// Ready means that the primary region has caught up and accepts writes, and Out that this
+	// region was removed from the membership.
 	if !s.hasRegions() || !s.Ready && !s.Out {
 		return "", errNotPrimary
 	}
@@ -67,6 +69,8 @@ func (r *Regions) tryHead(ctx context.Context, request *headRequest) (string, er
 	return "", notRun(errHeadBehind)
 }
 
+// askHead gets the ID and the token from the primary region. That may be this region by now, after
+// a switchover.
 func (r *Regions) askHead(ctx context.Context, s *state, request *headRequest) (*headAnswer, error) {
 	switch primary := r.heartbeats.of(s.Home); {
 	case s.Home == s.ID && !s.Out:

@@ -65,8 +65,10 @@ const lockWaitTimeout = 5 * time.Second
 // is then only slow.
 const longestLock = 30 * time.Second
 
-// Vouch records the old locks whose coordinating shards have just answered. Locks are identified by
-// number, which is the index of the entry that took them.
+// Vouch records the locks whose coordinating shards have just answered, so that requests wait
+// longer for them (longestLock). Package node/lending asks those shards periodically while this
+// shard has an old lock. Locks are identified by number, which is the index of the entry that took
+// them.
 func (l *Participant) Vouch(locks []uint64) { l.vouched.Store(&vouched{locks, time.Now()}) }
 
 type vouched struct {
@@ -80,7 +82,8 @@ func (l *Participant) progresses(lock uint64) bool {
 	return v != nil && time.Since(v.at) < stuckLock && slices.Contains(v.locks, lock) && l.age(lock) < longestLock
 }
 
-// wait is like queue.submit, but ctx cancels the wait for keys.
+// wait submits a batch and waits for its result, like queue.submit, but ctx cancels the wait for
+// keys. It is for requests that lock keys.
 func (l *Participant) wait(ctx context.Context, u *fsm.Unit, p *queuePosition) error {
 	if err := u.CheckLevel(l.state.level()); err != nil {
 		return err
@@ -115,7 +118,7 @@ func (l *Participant) withdraw(q *request) bool {
 }
 
 // await waits until keys can be read and, unless upTo is 0, until the locks from entries up to that
-// index are released.
+// index are released. It queues an empty batch, which completes when its turn has come.
 func (l *Participant) await(keys []fsm.NeededKey, upTo uint64) error {
 	return l.queue.submit(&fsm.Unit{Reply: &resp.Writer{Discard: true}}, 64, &queuePosition{keys: keys, seen: upTo})
 }
@@ -125,7 +128,8 @@ func (l *Participant) await(keys []fsm.NeededKey, upTo uint64) error {
 //
 // A read that names a locked key goes through the log, where contention cannot starve it. A read
 // that enumerates keys waits for the locks that existed when it arrived, and then runs normally.
-// since is the log index at that time: pass 0 at first, and upTo afterward.
+// since is the log index at that time: pass 0 at first, and upTo afterward. A batch with
+// Unit.ReadOnly cannot be logged, so it also waits for the keys that it names.
 func (l *Participant) beforeLockedRead(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (done bool, err error), upTo uint64) {
 	m := l.state.machine
 	if upTo = since; upTo == 0 {
@@ -148,7 +152,9 @@ func (l *Participant) beforeLockedRead(u *fsm.Unit, since uint64) (first func(*f
 	return func(*fsm.Unit) (bool, error) { return false, l.await(keys, upTo) }, upTo
 }
 
-// awaitLent calls await for those of the keys that are locked.
+// awaitLent waits for those of the keys that are locked against reads. WATCH calls it first.
+// Otherwise, the write-back of a transaction that has already committed would count as a change
+// after WATCH.
 func (l *Participant) awaitLent(db int, keys [][]byte) error {
 	var lent []fsm.NeededKey
 	l.state.View(func(m *fsm.Machine) {
@@ -181,6 +187,8 @@ func (l *Participant) lookAgain() {
 // admit returns the waiting and new requests that can be in the next entry, and queues the others.
 // Only the proposer calls it.
 func (l *Participant) admit(reqs []*request) []*request {
+	// open counts the key locks, and asking the requests for new ones. Without either, no new
+	// request has to wait.
 	if !l.recheck.Load() && l.open.Load()+l.asking.Load() == 0 {
 		return reqs
 	}
@@ -239,16 +247,17 @@ func (l *Participant) refuseAll(err error) {
 type turns struct {
 	l     *Participant
 	m     *fsm.Machine
-	leads bool
+	leads bool // this replica is the primary, and has begun to serve
 
 	wanted map[wantedKey]keyDemand // keys that earlier requests need
 	all    bool                    // an earlier request needs all keys
 	uses   []use                   // keys of the current request
 
 	// after is the node for whose transactions the current request waits, or severalNodes, or "" if
-	// it does not wait. A transaction that asks all participants at once may hold other locks. It
-	// may therefore wait only for transactions of its own node, which node/lending orders. Waiting
-	// for any other could deadlock.
+	// it does not wait. A transaction first asks all shards for their locks at once, so it may hold
+	// locks elsewhere (queuePosition.now). It may then wait only for transactions of its own node,
+	// which node/lending orders. Waiting for any other could deadlock, so it gets ErrLent instead,
+	// and its node requests the locks again, in order.
 	after string
 }
 
@@ -323,6 +332,7 @@ func (t *turns) next(q *request) error {
 		// no key in common. Their node has not ordered those two, so that wait could deadlock.
 		after = severalNodes
 	}
+	// The request waits for its keys or is about to lock them, so later ones must queue behind it.
 	for _, u := range t.uses {
 		w := t.wanted[u.wantedKey]
 		t.wanted[u.wantedKey] = keyDemand{w.exclusive || u.exclusive || p.locks, both(w.after, after)}
@@ -345,9 +355,12 @@ func (t *turns) next(q *request) error {
 }
 
 // free reports whether a request's keys are neither locked nor needed by an earlier request. lock
-// is the number of a key lock that blocks it, if any.
+// is the number of a key lock that blocks it, if any. It also sets t.uses and t.after for the
+// request.
 func (t *turns) free(q *request) (free bool, lock uint64) {
 	free, t.uses, t.after = true, t.uses[:0], ""
+	// A transaction that this shard coordinates brings along the keys that it has locked in other
+	// shards. It does not wait for those.
 	borrowed := map[wantedKey]bool{}
 	if b := q.unit.Borrowed(); b != nil {
 		for i := range b.Loans {
@@ -372,6 +385,8 @@ func (t *turns) free(q *request) (free bool, lock uint64) {
 			free, t.after = false, severalNodes
 		}
 	}
+	// reach tells whether the batch uses only the keys that it names, may read any key (SeesAll),
+	// or may change all keys (ChangesAll).
 	reach := fsm.NamedKeys
 	for i := range q.unit.Ops {
 		reach = max(reach, q.unit.Ops[i].Uses(visit))
@@ -379,6 +394,8 @@ func (t *turns) free(q *request) (free bool, lock uint64) {
 	for _, k := range q.position.keys {
 		visit(k.DB, k.Key, fsm.Use{Writes: k.Writes})
 	}
+	// A transaction that writes must also wait for the keys that its reads may reach through a
+	// value, as a time series names the source of its compaction rule.
 	for i := 0; reach != fsm.NamedKeys && i < len(q.unit.Ops); i++ {
 		t.m.LinkedReads(&q.unit.Ops[i], func(db int, key []byte, u fsm.Use) {
 			if visit(db, key, u); !free {

@@ -14,7 +14,8 @@ import (
 
 // This file implements CLIENT MAINT_NOTIFICATIONS, which open-source Redis lacks. Client libraries
 // use it to request RESP3 push messages about planned maintenance. Quorate sends only one, in plain
-// mode with several nodes, to announce that this node is stopping and to name another:
+// mode, where several nodes appear to clients as a single Redis server. It announces that this node
+// is stopping, and names another:
 //
 //	MOVING number seconds address
 //

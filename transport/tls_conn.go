@@ -151,7 +151,8 @@ func (w *wire) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// SetWriteDeadline implements net.Conn.
+// SetWriteDeadline implements net.Conn. It ignores the deadline that crypto/tls sets for
+// close_notify, which would replace the expired one with which Close aborts blocked writes.
 func (w *wire) SetWriteDeadline(t time.Time) error {
 	if w.closing.Load() {
 		return nil // see Close

@@ -12,7 +12,9 @@ import (
 //
 // GROUPBY needs memory for its result, not for its input. Each shard reduces its series one by one,
 // in the order of their keys, and sends the states of each group as the rows of the group's first
-// series. The client's node combines them. In the earlier dialect, shards send all samples instead.
+// series. The client's node combines them. A state is a packed summary of the values at one time,
+// such as their count and sum. Below the feature level rules.SeriesAsInRedis (the earlier dialect),
+// shards send all samples instead.
 
 // stateWidth is the number of values in which pack stores a summary.
 const stateWidth = 3
@@ -103,8 +105,9 @@ func (r *reduction) finish(q *Range) (rows Rows) {
 // reduces reports whether shards send states instead of samples.
 func (q *Query) reduces() bool { return q.groupBy != "" && !q.span.dialect.earlier }
 
-// reduceMatches evaluates the matches of a query that reduces. It calls next before each series,
-// with the number of values read so far, and stops if that fails. It returns the final number.
+// reduceMatches evaluates a shard's matching series for a query that reduces. It calls next before
+// each series, with the number of values read so far, and stops if that fails. This lets the caller
+// pause or limit a long query. It returns the final number.
 func (q *Query) reduceMatches(matches []Match, next func(read int64) error) (all []Result, read int64, _ error) {
 	group := func(m Match) string { return valueOf(m.series.Labels(), q.groupBy) }
 	slices.SortFunc(matches, func(a, b Match) int {
@@ -118,7 +121,7 @@ func (q *Query) reduceMatches(matches []Match, next func(read int64) error) (all
 			return nil, read, err
 		}
 		if all = append(all, Result{Key: m.key, group: group(m)}); all[i].group == "" {
-			continue // Only the permission for its key matters.
+			continue // It lacks the label, and is listed only for the ACL check of its key.
 		}
 		if r == nil || all[i].group != all[first].group {
 			r, first = newReduction(q.reducer), i

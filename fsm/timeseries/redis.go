@@ -50,6 +50,8 @@ func (redisCodec) Version(o keyspace.Object) (int, bool) {
 
 func (codec redisCodec) Write(o keyspace.Object, key []byte, w keyspace.ItemWriter) {
 	s := o.(*Series)
+	// The key may be unknown. Redis's layout includes it, and the links to other series (compaction
+	// rules) are valid only under the key for which they were made, which is Links.Self.
 	if key == nil {
 		key = s.config.Links.Self
 	}
@@ -94,7 +96,9 @@ func (s *Series) writeRedisSettings(w keyspace.ItemWriter, key []byte) {
 	}
 }
 
-// Supplement returns the header without the labels.
+// Supplement returns the state that Redis's layout cannot hold exactly: the links with the state of
+// their rules, and Series.intact. It follows the value in a field that Redis ignores, so that one
+// file serves both servers. Its format is Quorate's own header, without the labels.
 func (redisCodec) Supplement(o keyspace.Object) []byte {
 	s := o.(*Series)
 	c := s.Config()
@@ -102,6 +106,8 @@ func (redisCodec) Supplement(o keyspace.Object) []byte {
 	return (&Series{config: &c, intact: s.intact}).appendHeader(nil)
 }
 
+// Amend replaces what Read could only derive from Redis's layout with the exact state in a
+// supplement.
 func (redisCodec) Amend(o keyspace.Object, supplement []byte) (keyspace.Object, error) {
 	exact, err := parseHeader(supplement, true)
 	if err != nil {
@@ -129,7 +135,10 @@ func (redisCodec) Read(version int, items keyspace.ItemReader) (keyspace.Object,
 	if err := s.config.Check(); err != nil {
 		return nil, rdb.Unconvertible("Quorate does not accept its settings: %v", err)
 	}
+	// A compaction rule's carry is Redis's running aggregate of the newest time bucket. It is valid
+	// only if it ends at the newest sample. Without it, the bucket is computed from the samples.
 	s.dropCarries(func(r Rule) bool { return s.tail.count == 0 || r.carry.until != s.tail.last.Time })
+	// intact is the time from which retention has removed no sample.
 	s.intact = min(s.chunk(0).start, s.cutoff()) // Redis may have freed any earlier sample.
 	return s, nil
 }

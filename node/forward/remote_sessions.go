@@ -14,7 +14,7 @@ import (
 // when the client's node disconnects.
 
 // serving holds the watches, blocked commands and large replies that a primary keeps for other
-// nodes' sessions.
+// nodes' sessions. A large reply is kept while the other node fetches it in pieces.
 type serving struct {
 	mu      sync.Mutex
 	watches map[remoteID]*fsm.Watch
@@ -60,7 +60,9 @@ func (s *serving) wait(of remoteID) *fsm.Waiter {
 	return s.waits[of]
 }
 
-// keepWait registers a wait unless it has ended. It reports whether the caller must start endOrphans.
+// keepWait registers a wait unless it has ended. It reports whether the caller must start
+// endOrphans. That goroutine periodically ends the waits whose clients are gone, which would
+// otherwise consume an element and lose it.
 func (s *serving) keepWait(of remoteID, w *fsm.Waiter) (guard bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

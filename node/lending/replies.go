@@ -19,6 +19,9 @@ import (
 // write-backs of a transaction that changes all keys, such as FLUSHALL. Whichever node is the
 // participant's primary by then sends the replies to the client's node. They are not stored, so
 // they are lost if that primary fails at this moment, as with any other write.
+//
+// Transactions that need the same keys share their locks and commit together. They are the members
+// of a batch, and each has an fsm.Unit with its commands and its reply.
 
 // completion reports that a participant has applied a write-back.
 type completion struct {
@@ -54,8 +57,9 @@ type inbox struct {
 	gaveUp     bool
 }
 
-// runDelegating is runUnits for transactions that may have to wait for participants. It sets the error
-// of each member whose replies are lost.
+// runDelegating commits a batch in its coordinating shard (runUnits). It delegates the commands on
+// values that have stayed with participants, and then waits for their replies. If those of a member
+// are lost, it discards the member's partial reply and sets its error to store.ErrUncertain.
 func (l *Coordinator) runDelegating(r *prepared, units []*fsm.Unit) ([]fsm.Outcome, error) {
 	in := inbox{prepared: r, delegation: fsm.Delegate(units, r.loans)}
 	if in.delegation == nil && !units[0].Ops[0].LocksAllKeys() {
@@ -76,6 +80,7 @@ func (l *Coordinator) runDelegating(r *prepared, units []*fsm.Unit) ([]fsm.Outco
 	// Only a pipeline of scripts gives a member several units, and a batch with scripts delegates
 	// no commands. So unit i belongs to member i.
 	for i, u := range units {
+		// The first outcome also tells whether the batch as a whole has committed.
 		ran := err == nil && outcomes[0] == fsm.TxRan && outcomes[i] == fsm.TxRan && u.Ops[0].Result.Status == fsm.Answered
 		if ran && !l.complete(&in, u, starts[i]) {
 			u.Rewind(marks[i])
@@ -85,15 +90,16 @@ func (l *Coordinator) runDelegating(r *prepared, units []*fsm.Unit) ([]fsm.Outco
 	return outcomes, err
 }
 
-// complete waits for the participants of a committed transaction, whose reply begins at from. It returns
-// false if one does not answer.
+// complete waits for the participants of a committed transaction, and inserts their replies into
+// its own, which begins at from. It returns false if one does not answer.
 func (l *Coordinator) complete(in *inbox, u *fsm.Unit, from int) bool {
 	var shards []uint32
+	// Only an array, as EXEC returns it, has places for the replies of delegated commands.
 	if in.delegation != nil && len(u.Reply.Buf) > from && u.Reply.Buf[from] == '*' {
 		shards = in.delegation.Shards(u)
 	}
 	// After a change to all keys, wait for every shard, because the client may go on to save a
-	// file, or rely on invalidations.
+	// file, or rely on the invalidations of client-side caching.
 	all := u.Ops[0].LocksAllKeys()
 	for i, lo := range in.loans {
 		if (all || slices.Contains(shards, lo.Group)) && !l.await(in, &in.loans[i]) {

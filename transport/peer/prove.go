@@ -26,6 +26,10 @@ import (
 // dialer goes first, so that merely connecting yields no proof for a dictionary attack. The
 // acceptor reveals its cluster ID only to peers that pass authentication.
 //
+// A node has several keys while the secret is being rotated, and the first is its current one. The
+// zero Key stands for no secret. The type proof is not such an HMAC: it records how the other end
+// of a connection has authenticated, so that Mux.admit can decide whether that suffices.
+//
 // The secret only authenticates the handshake. Protecting later traffic from tampering requires
 // TLS.
 //

@@ -16,7 +16,8 @@ import (
 // This file runs the background tasks of change capture (CHANGES). A capture records changes to
 // keys, from all shards, in one Redis stream. Each shard's primary runs one sender per capture,
 // which delivers the shard's changes to that stream. It also exchanges the catalog, which holds the
-// definitions of captures and search indexes, with the other primaries.
+// definitions of captures and search indexes, with the other primaries, because every shard needs a
+// current copy to record and index its own writes.
 
 const (
 	requestTimeout = 2 * time.Second // For one request to a shard.
@@ -82,6 +83,8 @@ func (c *Captures) Lead(ctx context.Context, g *store.Group) {
 	exchange := startTask(ctx, &wg, func(ctx context.Context, wake <-chan struct{}) { c.exchangeLoop(ctx, g, wake) })
 	senders, last := map[uint64]task{}, catalogRole{}
 	for {
+		// The role holds what calls for another exchange if it changes, such as the catalog's
+		// version and whether this shard has the authoritative copy.
 		role, current := roleOf(g)
 		if role != last {
 			last = role

@@ -32,8 +32,10 @@ func (w MapWriter) Propose(ctx context.Context, ch slots.Change) error {
 	return err
 }
 
-// ProposeEpoch is like Propose, and returns the epoch of the resulting map.
+// ProposeEpoch is like Propose, and returns the epoch of the resulting map. The epoch counts the
+// changes of slots and leaders, whereas the map's version counts all changes.
 func (w MapWriter) ProposeEpoch(ctx context.Context, ch slots.Change) (epoch uint64, err error) {
+	// A change's Version is the feature level whose rules all members apply to it.
 	if ch.Version == 0 {
 		ch.Version = rules.OrFirst(w.Map().Level)
 	}
@@ -90,6 +92,8 @@ func (w MapWriter) serveControl(ctx context.Context, _ string, req []byte) ([]by
 	return json.Marshal(epoch)
 }
 
+// applyChange commits an encoded change on the control leader. If the change adds a node, mayJoin
+// first checks that it would not replace a live member.
 func (w MapWriter) applyChange(ctx context.Context, c *store.Replica, body []byte) (epoch uint64, err error) {
 	if err := w.mayJoin(ctx, body); err != nil {
 		return 0, err
@@ -101,7 +105,7 @@ func (w MapWriter) applyChange(ctx context.Context, c *store.Replica, body []byt
 	if refused, ok := answer.(error); ok {
 		return 0, refused
 	}
-	c.Spread() // Replicate promptly: a change of the users waits for all nodes.
+	c.Spread() // Followers must apply it promptly: a change of ACL users waits for all nodes.
 	epoch, _ = answer.(uint64)
 	return epoch, nil
 }
@@ -145,7 +149,7 @@ func (w MapWriter) stamp(ctx context.Context, ch *slots.Change) error {
 }
 
 // NewestVersion returns the version of the newest committed slot map, if the control leader
-// responds.
+// responds. A caller that needs a current map then waits until its own copy has that version.
 func (w MapWriter) NewestVersion(ctx context.Context) (version uint64, ok bool) {
 	c := w.Control()
 	if c == nil {

@@ -104,7 +104,8 @@ func (j *Join) IsEmptyAndAlone() bool {
 	return true
 }
 
-// Pristine reports whether this node is alone and has no keys or assigned slots.
+// Pristine reports whether this node is alone and has no keys or assigned slots. Such a node serves
+// all slots only by default, so commands that assign slots may treat them as free.
 func (j *Join) Pristine() bool { return !j.n.Map().Claimed && j.IsEmptyAndAlone() }
 
 // errNobodyThere means that no node responds at the address.
@@ -138,7 +139,7 @@ func (j *Join) Meet(ctx context.Context, addr string) error {
 	select {
 	case <-m.done:
 		return m.err
-	case <-m.silent:
+	case <-m.silent: // The other node has failed to respond.
 	case <-late.C:
 	case <-ctx.Done():
 	}
@@ -152,6 +153,7 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 		return errNotYet
 	}
 	self := j.n.SelfFor(addr)
+	// The other node may be in another cluster, so the attempt uses a temporary link of its own.
 	mux, err := j.security.visitor(self, addr)
 	if err != nil {
 		return err

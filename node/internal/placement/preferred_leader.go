@@ -25,13 +25,16 @@ import (
 //
 // A leader that lost an election but was never unreachable also gets its shard back immediately and
 // keeps its role. Tools such as redis-cli --cluster read the roles once and rely on them.
+//
+// In all these cases, a node gets no shard while its disk is much slower than the current leader's.
+// Nodes compare how long their recent log writes took (slow_disk.go).
 
 // returning tracks preferred leaders that may get their shards back. Only the reconcile loop uses
 // it.
 type returning struct {
 	groups map[uint32]preference
 	there  map[string]time.Time    // Since when each node has been reachable.
-	trials map[string]*returnTrial // By node.
+	trials map[string]*returnTrial // The last test of each node; see fitToLead.
 	last   time.Time               // When this node last returned a shard.
 }
 
@@ -111,7 +114,8 @@ func (r *returning) due(n *core.Core, group uint32, to *slots.Node) bool {
 }
 
 // keepsPlace makes this node's promotion permanent when its former primary returns, and reports
-// whether it does so.
+// whether it does so. That applies if the map still lists this node as a replica of the preferred
+// leader (Node.Of). It proposes to swap their roles, and the shard is not transferred.
 func (ld *Leadership) keepsPlace(ctx context.Context, m *slots.Map, mg *slots.Group) bool {
 	self, master := m.Nodes[ld.n.ID()], m.Nodes[mg.Preferred]
 	// Wait until the former primary is connected again. The map alone cannot tell, because it may

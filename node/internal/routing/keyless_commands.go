@@ -70,7 +70,8 @@ func (rd *Reads) partsLedNow() (all []Part, problem string) {
 	return rd.parts(func(m *slots.Map, mg *slots.Group) bool { return rd.leaders.LeaderOf(mg) == rd.n.ID() }, true)
 }
 
-// LedGroups is like Router.Led, but returns nil if one of the shards currently has no leader.
+// LedGroups is like Router.Led, but returns nil if one of the shards currently has no leader. A
+// snapshot for a Redis replica uses it, and must not omit a shard.
 func (rd *Reads) LedGroups() (all []*store.Group) {
 	if !rd.n.ClusterMode() {
 		return rd.router.Led()
@@ -306,5 +307,6 @@ func (rd *Reads) NoteLeadershipLost(group uint32) {
 }
 
 // LedSlotsUntil returns when this node last lost the leadership of a group with slots, or the start
-// of the Unix epoch if it never has.
+// of the Unix epoch if it never has. CLUSTER SETSLOT NODE is accepted for a while after that,
+// because redis-cli sends it to every node that was a primary when it started.
 func (rd *Reads) LedSlotsUntil() time.Time { return time.Unix(0, rd.lostParts.withSlots.Load()) }
