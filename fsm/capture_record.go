@@ -20,6 +20,9 @@ import (
 //
 // A key counts as changed if it is announced to WATCH or raises a keyspace event. Its state is read
 // once, when the operation ends.
+//
+// In a cross-shard transaction (KeyLoans.step), the other shards transfer their keys to the one
+// that runs it, which records all of its changes (capture_transfer.go).
 
 const (
 	maxItemBytes = 16 << 20 // A larger operation is recorded as a reset.
@@ -45,7 +48,7 @@ type changedKey struct {
 	captures captureSet
 	event    string
 	before   *capture.State // Set if the key has expired or was evicted.
-	gone     bool           // It is missing, whatever the keyspace has under its name.
+	gone     bool           // It has expired, but a cross-shard transaction has yet to remove it.
 }
 
 // capturedStep collects the changes of the running operation.
@@ -134,7 +137,9 @@ func (c Captures) event(class byte, event string, db int, key []byte) {
 	}
 }
 
-// removing saves the state of a key before its expiry (class 'x') or eviction ('e').
+// removing saves the state of a key before its expiry (class 'x') or eviction ('e'). The change
+// then shows clients what was removed. If another shard has sent only a stand-in for the value, the
+// state is taken from that shard's description of the original.
 func (c Captures) removing(class byte, db int, key []byte) {
 	if len(c.all) == 0 {
 		return
@@ -192,6 +197,7 @@ func (c Captures) record() {
 		if changes == nil {
 			continue
 		}
+		// The shard's rolling digest, by which replicas are compared, covers the changes too.
 		c.m.mix(changes)
 		backlog := Backlog{c, sc}
 		wasHigh := backlog.High()
@@ -201,7 +207,8 @@ func (c Captures) record() {
 		if !wasHigh && backlog.High() && c.m.awaited.hashes != nil && c.m.runs.Has(rules.BacklogStops) {
 			c.m.awaited.changed = true
 		}
-		// Nothing is delivered for an inactive capture, so its full outbox would block writes.
+		// A capture is inactive until all shards record for it. Nothing is delivered before that,
+		// so its full outbox would block writes. restart replaces the outbox's items with a reset.
 		if size := sc.outbox.Bytes(); size > overflowBacklog || size > MaxBacklog && !sc.Active {
 			c.restart(sc, capture.Overflow)
 		}
@@ -232,7 +239,9 @@ func (c Captures) encode(i int) []byte {
 		change := capture.Change{Op: capture.Del, Key: k.key, Event: k.event, State: capture.Missing}
 		if e := c.m.ks.DB(k.db).Find(hashslot.Of(k.key), k.key); e != nil && !k.gone {
 			change.Op, change.State = capture.Put, capture.Describe(e, limit)
-			if c.m.KeyLoans.step.sent(k.db, k.key) == sendsExcerpt { // The whole value exceeds the limit.
+			if c.m.KeyLoans.step.sent(k.db, k.key) == sendsExcerpt {
+				// The key's shard has transferred only a part of the value. It does so only if the
+				// whole value would not be recorded anyway.
 				change.State = capture.Describe(e, 0)
 			}
 		} else if k.before != nil {
@@ -245,7 +254,8 @@ func (c Captures) encode(i int) []byte {
 	return slices.Clone(s.encoded)
 }
 
-// settle records a finished operation, and delivers large outboxes to streams in this shard.
+// settle is called at the end of each operation. It records the operation, and delivers large
+// outboxes to streams in this shard.
 func (c Captures) settle() {
 	if c.m.savepoint != nil {
 		return // The operation will be rolled back with its batch.

@@ -20,18 +20,24 @@ import (
 // backlogLimit returns how many bytes may be pending for an entry with the given allowance.
 func backlogLimit(allowance int64) int64 { return knob.WriteBackBacklog.Of64(allowance / 16) }
 
-// backlogged reports whether a transaction with these participants must wait.
+// backlogged reports whether a transaction must wait because too much is pending for its
+// participants. Each Loan holds the keys of one participant. m.backlog is the backlogLimit of the
+// running entry.
 func (l *KeyLoans) backlogged(loans []Loan) bool {
 	return l.m.allowance > 0 && l.m.backlog < l.owedTo(func(shard uint32) bool {
 		return slices.ContainsFunc(loans, func(loan Loan) bool { return loan.Group == shard })
 	})
 }
 
-// outgrown reports whether the later transactions of a batch have added too much to its write-backs.
+// outgrown reports whether the later transactions of a batch have added too much to its
+// write-backs. Several transactions can run as a batch, on the same locked keys and with common
+// write-backs (lending_batch.go). backlogged is checked only before the first, so outgrown is
+// checked before each later one, which gets TxAgain if it is true.
 func (l *KeyLoans) outgrown(b *runningTx) bool {
 	return l.m.allowance > 0 && l.changedBytes(b)-b.firstBytes > l.m.backlog
 }
 
+// changedBytes returns the size of the participants' keys that b has changed so far.
 func (l *KeyLoans) changedBytes(b *runningTx) (bytes int64) {
 	for _, k := range b.order {
 		if !k.changed {
@@ -47,6 +53,8 @@ func (l *KeyLoans) changedBytes(b *runningTx) (bytes int64) {
 // OwedBytes returns the size of the values in the shard's pending write-backs.
 func (l *KeyLoans) OwedBytes() int64 { return l.owedTo(func(uint32) bool { return true }) }
 
+// owedTo is OwedBytes for the participants that counts selects. A large value is in Aside instead
+// of Value.
 func (l *KeyLoans) owedTo(counts func(shard uint32) bool) (bytes int64) {
 	for _, d := range l.writeBacks {
 		if !counts(d.participant) {

@@ -16,12 +16,15 @@ import (
 // This file delays the deletion until no such renewal can still arrive.
 //
 // Where all regions write, expired keys and hash fields are first hidden and later deleted;
-// converge/expiry.go has the design. Only a shard's primary knows what has arrived from the other
-// regions, so it logs that with a line among those of region_apply.go:
+// converge/expiry.go has the design. The region that set the TTL queues the deletion, and carries
+// it out ("settles" it) once the others' writes from before the deadline have arrived. Only a
+// shard's primary knows what has arrived, so it logs that with an internal command, in the kind of
+// transaction that applies other regions' writes (Arrival, region_apply.go):
 //
 //	#settle <slot>   the following SET has a converge.Horizon for each region to wait for
 
-// Horizon is what a shard's primary knows about another region.
+// Horizon is what a shard's primary knows about another region: up to which time its writes have
+// arrived, and when it was last connected.
 type Horizon = converge.Horizon
 
 // Settle adds the deletion of what has expired in a slot and cannot be renewed by those regions.
@@ -33,7 +36,8 @@ func (a *Arrival) Settle(slot uint16, others []Horizon) {
 	a.tx = append(a.tx, internalOp("#settle", slotWord(slot)), carrier(slot, 0, text))
 }
 
-// Unsettled reports whether Arrival.Settle would delete something.
+// Unsettled reports whether Arrival.Settle would delete something. The primary scans its slots with
+// it, and logs #settle only for those that need it.
 func (r Region) Unsettled(slot uint16, others []Horizon) (is bool) {
 	if s := r.State(); !s.Merges() || !s.Writes || !r.m.serves(int(slot)) {
 		return false
@@ -58,6 +62,7 @@ func (a *arriving) settle(slot uint16, text []byte) bool {
 	if r.Bad {
 		return false
 	}
+	// The deletions are recorded as this region's own writes, and so are replicated.
 	note := a.tidies(slot)
 	a.slot(slot, a).Deletable(others, func(db int, key []byte, d converge.Deed) bool {
 		note(db, key, d)

@@ -5,10 +5,15 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Each replica tracks its own accesses, so OBJECT IDLETIME and OBJECT FREQ reply differently on each.
-// After such a call, a logged script may take another path on each replica, so the rest of it must
-// have no effect. It cannot write or publish. Nor can it request keys or answers, because that would
-// roll back earlier writes.
+// This file keeps scripts that call OBJECT IDLETIME or OBJECT FREQ from making replicas diverge. It
+// concerns logged scripts, which are in the Raft log and run on every replica.
+//
+// Each replica tracks its own accesses, so those commands reply differently on each. After such a
+// call, the script may take another path on each replica, so the rest of it must have no effect. It
+// cannot write or publish. Nor can it request what its shard lacks, such as an undeclared key of
+// another shard, or the other shards' results for KEYS. Such a request rolls the script back to a
+// savepoint for a second run (undeclared_keys.go), which would undo its earlier writes on only some
+// replicas.
 //
 // Refusing the calls would break scripts that only read, because those are logged too in a
 // transaction, across shards, and when memory is full. Logging the primary's reply, as for PUBSUB
@@ -24,7 +29,8 @@ func (h *scriptHost) readsAccessTimes() bool {
 
 // mayDiverge reports whether the data command that is about to run could make the replicas diverge.
 // After the script has seen access times, any write could. So could the call of OBJECT itself, if
-// ONCE stores the script's reply, or FENCE ATTACH is running it.
+// the script runs under ONCE, which stores its reply for retries, or under FENCE ATTACH, which
+// attaches the keys that it writes to a lease.
 func (h *scriptHost) mayDiverge() bool {
 	if h.sawAccess {
 		return h.cmd.Write != nil || h.cmd.Logged != nil
@@ -32,13 +38,15 @@ func (h *scriptHost) mayDiverge() bool {
 	return h.readsAccessTimes() && (h.read.recorded || h.read.m.leases.attaching != nil)
 }
 
-// dispatchAfterAccess is dispatch for a script that has seen access times.
+// dispatchAfterAccess runs a command of a script that has seen access times, in place of dispatch.
+// Of the commands that do not work on data (h.session), such as PUBLISH, it allows only four
+// harmless ones. A command that would request something is refused.
 func (h *scriptHost) dispatchAfterAccess(args [][]byte, proto int) (reply []byte, refused string) {
 	is := func(name string) bool { return call.IsWord(args[0], name) }
 	if h.session != nil && !is("TIME") && !is("SELECT") && !is("PING") && !is("ECHO") {
 		return nil, errScriptAccessTimes
 	}
-	if h.wanted() != nil { // Keep what the command lacks out of the savepoint.
+	if h.wanted() != nil { // Collect its requests separately, so that they cause no rollback.
 		defer func(w *wantedKeys) { h.read.wanted = w }(h.read.wanted)
 		h.read.wanted = &wantedKeys{}
 	}

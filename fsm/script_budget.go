@@ -14,7 +14,7 @@ import (
 //	#budget <steps> <bytes>
 //
 // Entries without this line, such as those of early releases, use the interpreter's defaults.
-// Scripts on the read path use this node's settings.
+// Scripts on the read path, which run on one replica without a log entry, use this node's settings.
 
 // Budget returns the operations that log this node's limits, with the memory capped at most bytes.
 // They must come first in an entry with scripts.
@@ -57,7 +57,10 @@ func (h *scriptHost) give(call *script.Call) {
 const smallScript, smallestScript = 256 << 20, 32 << 20
 
 // inTurn lets only one script on the read path at a time exceed smallScript, and only if the
-// process has the memory. The caller must call end after the script.
+// process has the memory. Many concurrent scripts could otherwise exhaust it, each within its own
+// limit. The interpreter calls call.More once the script has allocated call.First bytes. More waits
+// for the script's turn, and ends the script by returning false. A script that SCRIPT KILL cannot
+// find (s.Entered is false) gets no turn. The caller must call end after the script.
 func (sc *Scripting) inTurn(call *script.Call, s *local.Script) (end func()) {
 	mine := false
 	call.First = smallScript

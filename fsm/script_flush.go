@@ -82,18 +82,25 @@ func scriptText(c *frame) {
 	}
 }
 
-// checkAllKeys checks a script's keyless command in plain mode with several shards, and returns ""
-// if it may run. A read such as KEYS may if the other shards' answers are present or can be
-// requested (script_listing.go). A flush or swap needs the lock on all keys, and requests it if
-// possible.
+// checkAllKeys is called before each data command of a script, and returns "" if it may run. It
+// restricts the commands that concern all keys, if the server has several shards and is not in
+// cluster mode, because clients then expect them to cover every shard.
+//
+// A read such as KEYS needs the other shards' results for the same command. It may run if those
+// were logged with the script, or if the script can still be rolled back to request them
+// (script_listing.go). A flush or swap needs the lock on all keys, or below rules.AllKeysLock,
+// paused shards. If it lacks that, the script ends and requests it. A script that has written and
+// cannot be rolled back gets an error instead.
 func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 	m := h.read.m
 	if m.owned == nil || m.slotted || len(h.cmd.Keys) > 0 || h.cmd.Extract != nil || h.cmd.Name == "HELP" || m.owned.All() {
 		return ""
 	}
+	// w collects what the script requests for its next attempt. It is nil if the script cannot be
+	// rolled back for that.
 	w := h.wanted()
 	switch flushes := h.cmd.Reach == ChangesAll && (h.cmd.Name != "SWAPDB" || h.rules().Has(rules.AllKeysLock) && !m.allShardsHeld); {
-	case m.KeyLoans.step.everywhere() && h.cmd.Reach != NamedKeys:
+	case m.KeyLoans.step.everywhere() && h.cmd.Reach != NamedKeys: // All keys are locked.
 	case !flushes && (w != nil || m.inTx && m.shardAnswers != nil) && h.cmd.Reach == SeesAll:
 		return ""
 	case !flushes:

@@ -14,8 +14,9 @@ import (
 
 // This file implements the REGIONS subcommands for applications: TOKEN, AWAIT, CONFIRM and
 // CONFLICTS. Regions replicate asynchronously, so a client that changes regions takes a token for
-// the writes so far, and awaits it in the other region. CONFLICTS lists the values that have lost
-// against concurrent writes in an active-active database.
+// the writes so far, and awaits it in the other region. CONFIRM waits in this region until others
+// have those writes. CONFLICTS lists the values that have lost against concurrent writes in an
+// active-active database.
 
 // serving returns the membership for a client's command. If this region is not a member, it replies
 // with an error and returns nil.

@@ -23,7 +23,8 @@ import (
 //
 //	uvarint operations executed (0: all), uvarint error replies, bytes replies, marks, results
 //
-// Releases up to 0.7.0 send no results, and ignore them.
+// The results tell the sender which operations did not run, and what they need for a retry
+// (fsm.Unit.AppendResults). Releases up to 0.7.0 send no results, and ignore them.
 
 var errNotPrimary = errors.New("this region is not the primary region")
 
@@ -42,7 +43,8 @@ func (r *Regions) requirePrimary(fits func(*state) bool) (*state, transport.Grou
 }
 
 // readAnywhere filters keys, in place, to those that other regions read locally and must therefore
-// wait for.
+// wait for. It omits the keys that a pattern assigns to one region while several regions write,
+// because reads of those are normally forwarded too.
 func readAnywhere(s *state, keys []namedKey) []namedKey {
 	return slices.DeleteFunc(keys, func(k namedKey) bool {
 		h := s.HomeOf(k.key)
@@ -81,7 +83,9 @@ func (r *Regions) serveWatch(g *inboundLink, request []byte) ([]byte, error) {
 	return (&marks{slots: newest}).append(nil), err
 }
 
-// serveRun implements callRun.
+// serveRun implements callRun: it executes a forwarded batch for the other region's client. A
+// transaction uses the watch that serveWatch has stored with the connection g. The reply
+// errNotPrimary makes the sender retry.
 func (r *Regions) serveRun(s *transport.Session, g *inboundLink, request []byte) ([]byte, error) {
 	held := func(uint64) *fsm.Watch {
 		if g.watched != r.opt.Server.Groups() {
@@ -109,6 +113,7 @@ func (r *Regions) serveRun(s *transport.Session, g *inboundLink, request []byte)
 	}
 	for i := range u.Ops {
 		op := &u.Ops[i]
+		// A single script is first tried as a read, which needs no log entry if it does not write.
 		op.Try = len(u.Ops) == 1 && op.Cmd != nil && op.Cmd.RunsScript() && local.WorthTrying(op.Cmd, op.Args)
 	}
 	var written writtenKeys

@@ -23,7 +23,9 @@ const errWritePending = "TRYAGAIN This region has not yet received an acknowledg
 	"nothing was executed: retry, or check REGIONS"
 
 // neededBy returns the marks that an operation of a batch needs before it may run in this region,
-// and how long it may wait for them.
+// and how long it may wait for them. Clients that accept stale data, after READONLY (u.Nearby) or
+// in an active-active database (s.All), need marks only if they have made a pending write
+// themselves.
 func (ss *sessions) neededBy(s *state, u *fsm.Unit, op *fsm.Op) (marks, time.Time) {
 	if op.Raw != nil || op.Internal() || op.Writes() && !u.ReadOnly {
 		return marks{}, time.Time{}
@@ -108,7 +110,8 @@ func (ss *sessions) readLocally(s *state, u *fsm.Unit) error {
 }
 
 // missesPendingWrite reports whether a batch depends on a pending write. It is for a replica that
-// has lost its shard's primary, and so cannot find out whether the write has arrived.
+// has lost its shard's primary, and so cannot find out whether the write has arrived. Such a
+// replica refuses the batch instead of answering from stale data.
 func (ss *sessions) missesPendingWrite(s *state, u *fsm.Unit) bool {
 	return s.hasRegions() && ss.forwarder.pending.some.Load() && slices.ContainsFunc(u.Ops, func(op fsm.Op) bool {
 		need, _ := ss.neededBy(s, u, &op)
@@ -116,8 +119,10 @@ func (ss *sessions) missesPendingWrite(s *state, u *fsm.Unit) bool {
 	})
 }
 
-// AwaitAllKeys prepares for a read of all keys that can run only in this region, and that does not go
-// through Sessions. It returns the error reply, or "" if the read may proceed.
+// AwaitAllKeys prepares for a read of all keys that can run only in this region, and that does not
+// go through Sessions, such as FT.SEARCH or TS.MRANGE. It waits for pending writes as a SCAN would,
+// which also depends on all keys and is never forwarded. It returns the error reply, or "" if the
+// read may proceed.
 func (r *Regions) AwaitAllKeys(client int64, nearby bool) string {
 	ss := r.sessions
 	if r.Sessions() == nil {

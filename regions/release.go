@@ -19,19 +19,26 @@ import (
 // visible atomically.
 //
 // The deltas of a transaction share a tag (pieces.Bond). They may come from several source shards
-// and belong to several local shards, each of which holds its part in its reorder buffer. Of the
-// shards with tagged deltas, the one with the lowest slot collects them from the others, and
-// applies all complete transactions as one cross-shard "bundle" (fsm/region_bundles.go). Applying a
-// delta is idempotent, so it is harmless if two shards do this at once.
+// and belong to several local shards, each of which holds its part in its reorder buffer, a queue
+// in the primary's memory. Of the shards with tagged deltas, the one with the lowest slot collects
+// them from the others, and applies all complete transactions as one cross-shard "bundle"
+// (fsm/region_bundles.go). Applying a delta is idempotent, so it is harmless if two shards do this
+// at once.
+//
+// The deltas of a slot are applied in order, so an incomplete transaction also holds up the later
+// deltas of its slots, and their transactions. pieces.Cut selects what can be applied, given each
+// slot's version vector, which tells what the slot has already.
 //
 // A single fetching node per region would need no collection, but all replicated writes would pass
 // through it. Applying deltas on arrival and making readers wait for the rest would leave keys
 // unreadable while the link is down.
 //
-// A part never arrives if a copy of its slot has replaced it. That is certain once every shard has
-// completed a fetch round since the other parts arrived. Those parts then lose their tag and are
-// applied alone. A round ends when a shard has fetched all writes that the source region had begun
-// before the round started.
+// A delta that is lost or cannot be applied is made up for by a full copy of its slot from the
+// source region. A part therefore never arrives if such a copy has replaced it. That is certain
+// once every shard has completed a fetch round since the other parts arrived. Those parts then lose
+// their tag and are applied alone. A round ends when a shard has fetched all writes that the source
+// region had begun before the round started. Rounds are counted for each source, that is, each
+// incarnation of a region (stamp.Life).
 
 const (
 	// dependencyTimeout is how long a delta waits for a third region's writes that its writer had
@@ -89,7 +96,9 @@ func deltasOf(held []*heldDelta) (all []*pieces.Piece) {
 	return all
 }
 
-// sweep removes the deltas that have been applied or have timed out, and returns the rest.
+// sweep removes the deltas that have been applied or have timed out, and returns the rest. A delta
+// times out early if a write that it depends on (Seen) is neither applied nor buffered. Its slot is
+// then copied in full.
 func (r releaser) sweep() []*heldDelta {
 	type of struct {
 		slot uint16
@@ -128,6 +137,7 @@ func (r releaser) applyLocal(held []*heldDelta) bool {
 		return false
 	}
 	untaken, err := r.applyDeltas(now)
+	// Slots whose deltas could not be applied lose their buffered ones, and are copied in full.
 	var whole pieces.Slots
 	for _, slot := range untaken {
 		whole.Add(slot)
@@ -174,7 +184,8 @@ func (r releaser) gather(ctx context.Context, wantsAll bool) (*gathered, error) 
 }
 
 // applyCrossShard applies the complete transactions if this shard is responsible for them, and
-// reports whether it made progress. It also untags this shard's stuck deltas.
+// reports whether it made progress. It also untags this shard's stuck deltas. A shard that has all
+// slots needs only the latter, because applyLocal applies its complete transactions.
 func (r releaser) applyCrossShard(ctx context.Context, held []*heldDelta) bool {
 	bound := slices.DeleteFunc(slices.Clone(held), func(h *heldDelta) bool { return len(h.Bonds) == 0 })
 	late := slices.ContainsFunc(bound, func(h *heldDelta) bool { return time.Since(h.first) > lateAfter })
@@ -193,8 +204,10 @@ func (r releaser) applyCrossShard(ctx context.Context, held []*heldDelta) bool {
 }
 
 // untagStuck removes the tags of transactions that cannot be applied atomically: a part will never
-// arrive, cannot be bundled, or is starved. It considers only deltas that have waited for a full
-// round.
+// arrive, cannot be bundled (see bundleOf), or is starved (see starvationTimeout). Their deltas are
+// then applied separately, and no longer hold up their slots. It considers only deltas that have
+// waited for a full round. bound holds this shard's tagged deltas, and g was gathered at the time
+// asked.
 func (r releaser) untagStuck(bound []*heldDelta, g *gathered, asked time.Time) {
 	heard := map[stamp.Life]time.Time{}
 	for _, h := range bound {
@@ -251,7 +264,11 @@ func withoutTags(deltas []*pieces.Piece, omit func(pieces.Bond) bool) []*pieces.
 }
 
 // fetchedUpTo returns a time since which every shard has completed a full round for a source, or
-// zero.
+// zero. A delta that was buffered before that time has waited for a full round.
+//
+// It compares the round numbers in g with the source's roundMark. Once all shards have advanced far
+// enough, it returns the mark's time and sets a new mark. If a shard is not in the mark, it starts
+// over.
 func (r releaser) fetchedUpTo(life stamp.Life, g *gathered, asked time.Time) time.Time {
 	mark, next, over := r.marks[life], roundMark{asked, map[uint16]uint64{}}, true
 	for first, its := range g.rounds {
@@ -309,7 +326,8 @@ func (r releaser) bundle(ctx context.Context, g *gathered) bool {
 		r.opt.Logger.Debug("retrying transactions from another region", "error", err)
 		return false
 	}
-	// Wait for the write-backs, or the participants' deltas would be gathered again.
+	// The other shards get their results of a cross-shard transaction later, in write-backs. Wait
+	// for those, or their deltas would be gathered again.
 	err := askLocal(r.opt.Server).afterWriteBacks().all(ctx, slots, asking(pieces.Progressed, 0), func(*pieces.Answer, pieces.Slots) error { return nil })
 	return err == nil && slices.ContainsFunc(now, func(p *pieces.Piece) bool { return r.slots.Has(p.Slot) && r.vector(p.Slot).Has(p.Stamp) })
 }

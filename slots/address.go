@@ -23,7 +23,8 @@ import (
 // Client addresses are ignored, because nodes can share them: behind a proxy, or on one host with
 // port 0.
 
-// address updates the address and other attributes that a node reports about itself.
+// address updates the address and other attributes that a node reports about itself. It returns the
+// new map, or nil if nothing changes.
 func (m *Map) address(n *Node) (*Map, error) {
 	old := m.Nodes[n.ID]
 	if old == nil {

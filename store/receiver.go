@@ -29,7 +29,8 @@ type receiver struct {
 	stop    chan struct{} // Closed after the library has shut down.
 
 	// conflictTerm is the last term whose leader has contradicted this replica's snapshot. That
-	// happens only if a majority has lost data.
+	// happens only if a majority has lost data. Requests up to that term are not adjusted for rule
+	// 2.
 	conflictTerm uint64
 }
 
@@ -65,7 +66,9 @@ func (rc *receiver) run() {
 	}
 }
 
-// note records what a request shows of the leader's progress.
+// note records what a request shows of the leader's progress. The commit index is used to measure
+// this replica's lag (progress.go). After new entries, the failure detector expects frequent
+// heartbeats (silence.go).
 func (rc *receiver) note(term, committed uint64, entries bool) {
 	if term < rc.r.raft.CurrentTerm() {
 		return

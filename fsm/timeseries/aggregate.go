@@ -7,7 +7,8 @@ import "math"
 // so a chunk of samples that lies within a bucket need not be decoded. "twa" is the time-weighted
 // average.
 
-// An Aggregator reduces the samples of a bucket to one value. Its values are stored.
+// An Aggregator reduces the samples of a bucket to one value. Its numbers are persisted, so they
+// must not change.
 type Aggregator uint8
 
 const (
@@ -23,7 +24,7 @@ const (
 	aggStdS
 	aggVarP
 	aggVarS
-	aggFirst // The aggregators from here on depend on time, so they cannot reduce a group.
+	aggFirst // The aggregators from here on depend on time, so GROUPBY ... REDUCE refuses them.
 	aggLast
 	aggTWA
 )
@@ -83,7 +84,8 @@ func (s *summary) merge(o *summary) {
 
 func trapezoid(a, b Sample) float64 { return float64((a.Value + b.Value) * float64(b.Time-a.Time) / 2) }
 
-// feeds reports whether any of the samples counts for an aggregator.
+// feeds reports whether any of the samples counts for an aggregator. If none does, the bucket is
+// empty for it. At earlier feature levels (d.earlier), any sample counts for countnan.
 func (s *summary) feeds(d Dialect, a Aggregator) bool {
 	if a == aggCountNaN && !d.earlier {
 		return s.nans > 0

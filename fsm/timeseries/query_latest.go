@@ -10,9 +10,10 @@ import (
 // downsamples a source series into a destination, but writes a time bucket only once it has closed.
 // LATEST also returns the value of the bucket that is still open.
 //
-// LATEST needs the open bucket of each destination's source, which may be in another shard. The
-// shards then report those rules, the client's node reads the buckets, and repeats the query with
-// them. Nothing is locked or transferred.
+// LATEST needs the open bucket of each destination's source, which may be in another shard. A shard
+// then lists such rules in its response to the query (its "part"). The client's node reads their
+// buckets from the sources' shards, and repeats the query with them (Gather). Nothing is locked or
+// transferred.
 //
 // A source must be read before its destination. If the bucket closes in between, the destination
 // has its final value. In the opposite order, neither read would return that bucket.
@@ -49,7 +50,8 @@ func parseInternal(kind Kind, args [][]byte) (q *Query, err error) {
 	return q, err
 }
 
-// selectSources is Select for openBuckets.
+// selectSources is Select for openBuckets. All shards get all rules, and each picks those whose
+// source it serves.
 func (q *Query) selectSources(shard Shard) (matches []Match) {
 	for k := range q.buckets {
 		m := Match{key: k.destination}

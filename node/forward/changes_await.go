@@ -13,8 +13,10 @@ import (
 // nodes. Otherwise the writer could tell such a client to read the key, and the client would use
 // its cache. A node that does not acknowledge in time is dropped instead (Delivery.Drop).
 
-// SvcDelivered returns once the node's own messages have been delivered: nothing -> nothing. A node
-// asks for this call when it passes invalidations on to a third one (CLIENT TRACKING REDIRECT).
+// SvcDelivered is a peer service that returns once the called node's own messages have been
+// delivered: nothing -> nothing. A subscriber may have to pass invalidations on to a third node
+// (CLIENT TRACKING REDIRECT). Its response to the notices then asks the primary to make this call,
+// and they count as acknowledged only when it returns.
 const SvcDelivered byte = 138
 
 // Delivery carries this node's messages to the clients of other nodes.
@@ -97,8 +99,9 @@ func (f *Group) serveDelivered(context.Context, string, []byte) ([]byte, error) 
 const resubscribeWait = 250 * time.Millisecond
 
 // FollowPrimary subscribes to the changes of a shard's new primary, if clients of this node track
-// keys. The primary answers no write before this returns, so the wait is short. If the subscription
-// fails or is late, FollowPrimary invalidates all keys instead.
+// keys. It is called for the message in which that primary announces itself. The primary answers no
+// write until the message is acknowledged, and so until this returns, which is why the wait is
+// short. If the subscription fails or is late, FollowPrimary invalidates all keys instead.
 func (f *Group) FollowPrimary(node string) {
 	to := f.fw.n.Map().Nodes[node]
 	if to == nil || !f.fw.wantsChanges() {

@@ -108,6 +108,8 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 		return err
 	}
 	defer s.fw.AwaitDelivery()
+	// Predict keys that are named after a counter from earlier batches, which saves the round that
+	// would discover them (scripts_sequences.go).
 	s.sequences.guess(u.Ops[from : from+n])
 	var p fsm.Pipeline
 	next, end, size := from, from+n, n
@@ -138,7 +140,10 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 			}
 		}
 		if len(retry) > 0 && (wantedKeys(&u.Ops[next]) == nil || idle >= maxIdleRounds) {
-			// The batch ends here, because the session may still have to complete this script.
+			// The next script needs something other than keys, or the rounds make no progress, so
+			// it runs alone. The batch ends here, because the session may still have to complete
+			// this script, for example by answering its call of PUBSUB. Unit.Window shortens the
+			// next batch, whose later scripts might be logged in vain too.
 			u.Window, end = max(n/2, 1), s.finishAlone(m, u, next, end, retry)
 			break
 		}

@@ -7,8 +7,10 @@ import (
 )
 
 // A cross-shard transaction runs only if none of its watched keys has changed, which each shard
-// checks for its own keys. This file records what package lending needs for that: the watched keys
-// in each shard, and the number under which the primary has registered the watch.
+// checks for its own keys. This file records what package lending, which runs such transactions,
+// needs for that: the watched keys in each shard, and the number under which the primary has
+// registered the watch. The request that locks a shard's keys names the watch by that number, and
+// the primary looks it up with HeldWatch.
 
 // WatchedPart describes a session's watch in one shard.
 type WatchedPart struct {
@@ -73,6 +75,7 @@ func (wd *watched) forget(w *fsm.Watch) (number uint64) {
 	return number
 }
 
+// forgetWatched discards the noted keys of a watch, and the registration that partOf has made.
 func (f *Group) forgetWatched(w *fsm.Watch) {
 	if number := f.watched.forget(w); number != 0 {
 		f.serving.dropWatch(remoteID{f.fw.n.ID(), number})
@@ -128,7 +131,7 @@ func (fw *Forwarder) HeldWatch(node string, number uint64) *fsm.Watch {
 }
 
 // DoAt runs a batch at one shard. If the first operation has a watch, the shard checks only its own
-// part of it.
+// part of it. The log index in u.Index is converted to a position, which also identifies the shard.
 func (fw *Forwarder) DoAt(group uint32, u *fsm.Unit) error {
 	f := fw.Of(group)
 	if watch := u.Ops[0].Watch; watch != nil {

@@ -28,6 +28,10 @@ import (
 // A deleted replica must never return under its Raft ID, because it has forgotten its votes and its
 // log. If the node gets the same shard again, that replica is a new incarnation ("life") with
 // another ID.
+//
+// The node's own identity (its node ID and cluster) can change too, for example when it joins
+// another server. All replicas are closed for that, and none opens meanwhile: see PauseOpening,
+// Halt and Resume.
 
 // Replicas opens, closes and deletes the local replicas. Core offers a read-only view of them.
 type Replicas struct {
@@ -275,15 +279,16 @@ func (r *Replicas) Reopen(g *store.Group) error {
 	if !r.ClaimReplica(g) {
 		return nil
 	}
+	// The incarnation and the members matter only for a new replica.
 	return r.OpenBusy(g.ID(), 1, nil)
 }
 
 // Reconcile starts the replicas that the map assigns to this node, and deletes those that it has
 // unassigned.
 //
-// An unassigned replica keeps running until its shard no longer needs it, which free reports. A new
-// replica is created only if begins lists its shard, which means that the newest map assigns it
-// too.
+// An unassigned replica keeps running until its shard no longer needs it, which free reports for
+// each shard. Until then it is also opened again after a restart. A new replica is created only if
+// begins lists its shard, which means that the newest map assigns it too.
 func (r *Replicas) Reconcile(m *slots.Map, free, begins map[uint32]bool) {
 	for id, g := range r.compare(m, free, begins) {
 		r.n.Log.Info("removing a replica that is no longer assigned to this node", "group", id)
@@ -482,7 +487,8 @@ func CloseAll(all []io.Closer) error {
 }
 
 // ChangingIdentity returns the slot map and the node ID, and reports whether a change of identity
-// was in progress when it read them.
+// was in progress when it read them. The check for this node's removal must skip that period, in
+// which peers would still answer for the old ID.
 func (r *Replicas) ChangingIdentity() (m *slots.Map, id string, between bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

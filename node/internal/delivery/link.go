@@ -14,6 +14,13 @@ import (
 // subscribers and CLIENT TRACKING clients. As with one Redis server, a listener must get every
 // message in order, or lose its connection. If the node does not keep up, the sender therefore
 // discards the messages and reports that lapse, so that the node disconnects its listeners.
+//
+// A node without listeners is sent nothing, so the sender tracks each node's status: whether it has
+// any. The status comes with the response to every batch, and a probe is a message that only asks
+// for that response. A node also announces its status in a call of its own, whenever it changes,
+// and as a heartbeat while it has listeners (listener.go). The response to an announcement counts
+// the lapses. If that count has changed, the node disconnects its listeners, so it learns of a
+// lapse even if no batch reaches it.
 
 // state is the sender's view of whether another node needs messages.
 type state uint8
@@ -58,7 +65,8 @@ type link struct {
 	awaited              uint64 // Hub.Await waits until acked reaches this.
 }
 
-// receipt holds the callback for a counted message, that is, one whose sender wants its result.
+// receipt holds the callback for a counted message, that is, one whose sender wants its result. For
+// PUBLISH, that is the number of clients that have received it.
 type receipt struct {
 	number uint64 // The message's sequence number on its link.
 	done   func(int64)
@@ -96,7 +104,7 @@ func (l *link) acknowledge(upTo uint64, results *wire.Reader) {
 }
 
 // learn records the node's listener status. It ignores an older one, because an announcement can
-// overtake a response.
+// overtake a response. Statuses of one process (run) are ordered by their epoch.
 func (l *link) learn(s status) {
 	l.heard = time.Now()
 	if s.run == l.status.run && s.epoch < l.status.epoch {
@@ -117,9 +125,10 @@ func (l *link) learn(s status) {
 	l.status = s
 }
 
-// learnLocked records a node's status. If the node has begun to listen, it is told which shards this
-// process serves, so that it notices a restart even before their first message. That is a probe,
-// because kindPrimary would also empty the caches of its tracking clients.
+// learnLocked records a node's status. If the node has begun to listen, it is told which shards
+// this process is the primary of. It can then notice if this node restarts, which may lose messages
+// (primaries.go), even before those shards have sent any. That is done with probes, because
+// kindPrimary, the message of a new primary, would also empty the caches of its tracking clients.
 func (h *Hub) learnLocked(l *link, s status) {
 	was, before := l.state, l.status
 	if l.learn(s); l.state != listening || was == listening && l.status == before {
@@ -142,7 +151,9 @@ func (l *link) timeout(bytes int) time.Duration {
 	return left + time.Duration(bytes)*time.Second/slowest
 }
 
-// offerLocked queues a message for a node that may have listeners, and reports whether it did.
+// offerLocked queues a message for a node that may have listeners, and reports whether it did. For
+// a dropped node, it instead repeats the report of the lapse from time to time, and probes whether
+// the node is back.
 func (h *Hub) offerLocked(l *link, m *message, done func(int64)) bool {
 	if l.state == dropped && time.Since(l.reported) > ackLimit {
 		h.reportLocked(l)
@@ -260,7 +271,8 @@ func (h *Hub) call(node string, batch []byte, limit time.Duration) (answer []byt
 	return answer, err
 }
 
-// serveAnnounce implements svcAnnounce.
+// serveAnnounce implements svcAnnounce, by which another node announces its status. The response
+// identifies this process, and has the number of lapses on the link to that node.
 func (h *Hub) serveAnnounce(_ context.Context, from string, req []byte) ([]byte, error) {
 	r := wire.Reader{Rest: req}
 	s := readStatus(&r)
@@ -286,7 +298,9 @@ func (h *Hub) serveAnnounce(_ context.Context, from string, req []byte) ([]byte,
 	return appendNumbers(nil, h.run, l.lapses), nil
 }
 
-// noteLapse acts on the report that a node, which may be this one, has missed the sender's messages.
+// noteLapse acts on the report that a node, which may be this one, has missed the sender's
+// messages. This node disconnects its own listeners. For another node it counts a lapse, which the
+// response to that node's next announcement passes on.
 func (h *Hub) noteLapse(node string) {
 	if node == h.n.ID() {
 		h.inbox.lapse(h.clients, reasonMissed)

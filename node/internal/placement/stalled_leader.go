@@ -16,9 +16,9 @@ import (
 // of a node's disk and network (trial.go).
 //
 // A leader's lag (store/progress.go) does not show who is at fault. A large value, a long script or
-// slow followers would delay any other leader just as much. A lagging leader therefore resigns only if
-// it fails a trial that a majority of the voters passes in a fraction of the time. It gets its shards
-// back only after it has passed one.
+// slow followers would delay any other leader just as much. A lagging leader therefore resigns only
+// if it fails a trial that a majority of the voters passes in a fraction of the time. Its
+// successors transfer leadership back to it only after it has passed one (fitToLead).
 //
 // Resigning after a fixed time would need no trials, but the role would circle among equally slow
 // nodes, and each election would start a large transfer again.
@@ -37,6 +37,8 @@ const stuckGap = 8 * time.Second
 
 // handleStuck is called for each such report. A leader that cannot receive forwarded commands has
 // nothing to commit, and therefore no lag. The duration of the series takes the place of the lag.
+// With fast failover, the trials start at the first report. Otherwise they start just in time for
+// this node to be replaced as early as a silent one would be.
 func (ld *Leadership) handleStuck() {
 	now := time.Now()
 	series := &stuckReports{now, now}
@@ -89,6 +91,7 @@ func (ld *Leadership) fitterNodes(t trial) []string {
 		go func() { compared <- ld.passingMajority(t.without(n.ID())) }() // It has a timeout.
 	})
 	var others majorityResult
+	// Time in which this process was paused does not count against its trial.
 	clock := store.RunningClock{Longest: trialTime / 10}
 	for waited := time.Duration(0); done[diskPart] != nil || done[networkPart] != nil; {
 		select {
@@ -147,8 +150,9 @@ func (ld *Leadership) passingMajority(t trial) (all majorityResult) {
 	return majorityResult{}
 }
 
-// resignFor resigns in all groups in which the given nodes are a majority, and one of them can serve.
-// That includes idle groups, whose next write would otherwise wait for another trial.
+// resignFor resigns in all groups in which the given nodes are a majority, and one of them has the
+// data, unlike a witness. That includes idle groups, whose next write would otherwise wait for
+// another trial.
 func (ld *Leadership) resignFor(fitter []string) {
 	m := ld.n.Map()
 	serves := func(id string) bool { return m.Nodes[id] != nil && !m.Nodes[id].Witness }

@@ -31,7 +31,8 @@ var errSkippedKeys = errors.New("ERR cannot delete the documents of an index tha
 	"with SKIPINITIALSCAN, because it also contains the keys that existed before it. " +
 	"Run FT.DROPINDEX without DD, and delete the keys with DEL")
 
-// edit changes the list of indexes. This node's edits run one at a time.
+// edit changes the list of indexes. The callback gets the current list and repeated, and returns
+// the new list. This node's edits run one at a time.
 func (q *Queries) edit(ctx context.Context, edit func([]catalog.Index, bool) ([]catalog.Index, error)) (err error) {
 	// Check the catalog before queueing. If it is unavailable, each edit would otherwise have to
 	// wait for the timeouts of all edits ahead of it.
@@ -92,7 +93,8 @@ func (q *Queries) Create(ctx context.Context, t Target, args []string) error {
 	})
 }
 
-// Preserve runs flush, and then defines the indexes again that it has dropped.
+// Preserve runs flush, and then defines the indexes again that it has dropped. The import of an RDB
+// file uses it to replace the keys with FLUSHALL and writes, without losing the indexes.
 func (q *Queries) Preserve(ctx context.Context, flush func() error) error {
 	before, err := q.List(ctx)
 	if err != nil {
@@ -163,6 +165,8 @@ func (q *Queries) Drop(ctx context.Context, t Target, documents bool) error {
 	})
 }
 
+// deleteDocuments deletes the keys that an index covers. It repeats the request to the shards until
+// none of them reports, by a response that is not empty, that documents may be left.
 func (q *Queries) deleteDocuments(ctx context.Context, t Target, x *catalog.Index) error {
 	if s, err := schema.Parse(x.Args); err != nil || s.SkipInitialScan {
 		return cmp.Or(err, errSkippedKeys)
@@ -191,7 +195,8 @@ func (q *Queries) deleteDocuments(ctx context.Context, t Target, x *catalog.Inde
 	return nil
 }
 
-// removeAlias reports whether an alias has existed.
+// removeAlias removes an alias from its index in all, and reports whether it has existed. The error
+// is set if the client may not use that index.
 func (t Target) removeAlias(all []catalog.Index, alias string) (bool, error) {
 	x, err := t.find(all, alias)
 	if x == nil || x.Name == alias {

@@ -42,6 +42,8 @@ func (q *Queries) Query(ctx context.Context, t Target, kind Kind, args []string,
 	})
 }
 
+// collect makes one attempt at the query: it sums up the shards' statistics if scores need them,
+// sends the query with that sum, and merges the shards' results into r.
 func (r *Result) collect(ctx context.Context, a *attempt) error {
 	if a.wantsStatistics = len(a.shards) > 1 && r.NeedsStatistics(); a.wantsStatistics {
 		parts, err := a.ask(ctx)
@@ -68,7 +70,7 @@ func (r *Result) collect(ctx context.Context, a *attempt) error {
 		merger.Add(parts[i])
 		parts[i] = nil
 	}
-	a.Uses[r.Dialect-1].Add(1)
+	a.Uses[r.Dialect-1].Add(1) // The index counts its queries by DIALECT.
 	r.Result, err = merger.Finish()
 	return err
 }
