@@ -14,7 +14,8 @@ import (
 // capture).
 //
 // The definitions are in the catalog, of which every shard has a copy. The authoritative copy (the
-// "master") is a hidden key in slot 0.
+// "master") is a hidden key in slot 0. A capture is added as inactive, and activated once all
+// shards know it, so that its stream starts only when all of them record changes.
 
 // Primaries drive captures with two internal commands, whose last argument is binary:
 //
@@ -58,14 +59,17 @@ func ActivateCapture(id uint64) CaptureMessage {
 // DropCapture removes a capture from the master.
 func DropCapture(id uint64) CaptureMessage { return wire.AppendNumbers([]byte{dropMessage}, id) }
 
-// CancelCapture is like DropCapture, but has no effect on an active capture.
+// CancelCapture is like DropCapture, but has no effect on an active capture. It withdraws a new
+// capture whose stream cannot be created, because another key has its name.
 func CancelCapture(id uint64) CaptureMessage { return wire.AppendNumbers([]byte{cancelMessage}, id) }
 
-// HearCatalog tells a shard about another shard's catalog. The caller may append the result of
-// Captures.vectors, which identifies that shard's undelivered items.
+// HearCatalog tells a shard about another shard's catalog, which is how new versions spread. The
+// caller may append the result of Captures.vectors, which identifies that shard's undelivered
+// items.
 func HearCatalog(c catalog.Catalog) CaptureMessage { return c.Append([]byte{catalogMessage}) }
 
-// AcknowledgeItems tells a shard the position of a stream, or only its epoch.
+// AcknowledgeItems tells a shard the position of a stream, so that it drops the delivered items
+// from its outbox. A position with only an epoch makes a shard in an earlier epoch enter that one.
 func AcknowledgeItems(id uint64, p *capture.Position) CaptureMessage {
 	return p.Append(wire.AppendNumbers([]byte{acknowledgeMessage}, id))
 }
@@ -75,7 +79,8 @@ func RestartCapture(id uint64, epoch capture.Epoch) CaptureMessage {
 	return wire.AppendNumbers([]byte{restartMessage}, id, uint64(epoch))
 }
 
-// WritesLost tells a shard that it may have lost acknowledged writes.
+// WritesLost tells a shard that it may have lost acknowledged writes, and their items with them. It
+// then begins a new epoch for all captures.
 func WritesLost() CaptureMessage { return []byte{lossMessage} }
 
 // Op returns the operation that applies the message.

@@ -11,7 +11,8 @@ import (
 // node forwards the commands with those keys, and gets the outcome back.
 //
 // This file handles the parts of a forwarded batch (forward.go) that belong to a cross-shard
-// transaction.
+// transaction. Across identifies the transaction, a Loan has the keys from one participant, and
+// Borrowed combines them.
 
 // Borrowed returns the transferred keys of a cross-shard transaction, or nil for any other batch.
 func (u *Unit) Borrowed() *Borrowed {
@@ -55,7 +56,8 @@ func (r *forwardReader) borrowed() *Borrowed {
 	return b
 }
 
-// Append encodes the transaction's ID, node, coordinating shard and tick.
+// Append encodes the transaction's ID, node, coordinating shard and tick, which is the logical time
+// from which its timeout counts.
 func (t *Across) Append(dst []byte) []byte {
 	dst = wire.AppendBytes(wire.AppendBytes(dst, t.ID), t.Node)
 	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(t.Home)), t.Tick)

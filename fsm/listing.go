@@ -15,11 +15,18 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file answers DBSIZE, KEYS, RANDOMKEY and SCAN inside a transaction or script, on a server
-// with several shards. The client's node has locked all keys and asked all shards beforehand. The
-// shard that runs the operation has every key that it has changed since, either as its own or
-// transferred from another shard, and corrects the answers accordingly. A dry run (discover.go)
-// uses the same code, so that the script takes the same course.
+// This file runs DBSIZE, KEYS, RANDOMKEY and SCAN inside a transaction or script (the operation),
+// on a server with several shards. The operation runs in one shard, which knows only its own keys.
+// The client's node has therefore locked all keys, and sent the command to all shards beforehand.
+// Each has returned an Answer: its number of keys, and the names that the command asks for.
+//
+// The answers predate the operation's own writes. But the shard that runs the operation has every
+// key that it has changed since, either as its own or transferred from another shard, and corrects
+// the answers accordingly.
+//
+// A dry run (discover.go) finds out which keys a script uses, by running it on a private machine
+// that has only copies of those keys. It uses the same code, so that the script takes the same
+// course.
 //
 // A script gets the answers from #seen (script_listing.go). A command in a transaction is replaced with
 //
@@ -70,7 +77,8 @@ func Unlisted(op Op) Op {
 	return op
 }
 
-// findListing returns the listing for a database, which is empty if there is none.
+// findListing returns the listing for a database, which is empty if there is none. db is flushed
+// for a database that the transaction has emptied, which needs no listing and so counts as found.
 func findListing(r wire.Reader, db int) (l Listing, found bool) {
 	for len(r.Rest) > 0 {
 		l = Listing{DB: int(r.Number()), Cursor: r.Number()}
@@ -88,6 +96,8 @@ func findListing(r wire.Reader, db int) (l Listing, found bool) {
 	return Listing{}, db == flushed
 }
 
+// listed implements #listed. After a SWAPDB, it uses the listing of the database in which the keys
+// were when the transaction began.
 func listed(c *frame) {
 	l, found := findListing(wire.Reader{Rest: c.Args[1]}, c.m.KeyLoans.step.origin(c.DB))
 	c.Args = c.Args[2:]
@@ -106,7 +116,9 @@ func listed(c *frame) {
 // listsSize reports whether the operation stands for DBSIZE.
 func (o *Op) listsSize() bool { return o.Cmd == listedCommand && call.IsWord(o.Args[2], "DBSIZE") }
 
-// copied reports whether the machine has a copy of another shard's key, or knows that it is missing.
+// copied reports whether the machine has a copy of another shard's key, or knows that it is
+// missing. It is false for a key that is locked, but whose shard runs the commands on it and has
+// sent nothing.
 func (c *frame) copied(name []byte) bool {
 	if d := c.m.Scripting.dryRun; d != nil {
 		return d.loaded.find(d.origins.of(c.DB), name) >= 0
@@ -196,8 +208,11 @@ func (c *frame) replyPage(l *Listing) {
 	c.replyNames(found)
 }
 
-// ownKeys returns the shard's own keys that match, at least up to the given slot. A run that still
-// lacks answers will be undone, and its memory has not been admitted, so it gets only a few.
+// ownKeys returns the shard's own keys that match, at least up to the given slot.
+//
+// A script that asks for a listing before the shards have answered is rolled back, and runs again
+// with their answers. Nothing has checked that there is memory for a long list in that first run,
+// so it gets only a few keys.
 func (c *frame) ownKeys(o *call.ScanOptions, last int) (names [][]byte) {
 	visit := func(e *keyspace.Entry) {
 		if name := []byte(e.Key()); c.Alive(e) != nil && c.m.serves(int(hashslot.Of(name))) && passesScan(o, name, e) {
@@ -247,7 +262,9 @@ func (c *frame) countHere() int {
 	return n
 }
 
-// countAll returns the number of keys in all shards, if n of them are here.
+// countAll returns the number of keys in all shards, if n of them are here. The answers of the
+// other shards include the keys that were copied from them, so those are subtracted, and count only
+// as part of n.
 func (c *frame) countAll(n int, others []Answer) int {
 	if d, b := c.m.Scripting.dryRun, c.m.KeyLoans.step; d != nil {
 		n -= d.existed[d.origins.of(c.DB)]

@@ -29,7 +29,8 @@ func (m *Machine) Search() Search { return Search{&m.indexes, m} }
 // Update must follow each Apply, before the lock is released. It reports whether any index was active.
 func (s Search) Update() bool { return s.Indexes.Update(s.m.ks, s.m.catalog.Indexes, s.m.now) }
 
-// Open returns a reader that sees only the slots that the shard now serves.
+// Open returns a reader that sees only the slots that the shard now serves. It filters by slot only
+// if the shard may have keys of other slots (strangers).
 func (s Search) Open(x *search.Index, pause func() error) *search.Reader {
 	if s.m.owned == nil || !s.m.Transfer.strangers.Load() {
 		return x.Open(nil, pause)
@@ -38,7 +39,8 @@ func (s Search) Open(x *search.Index, pause func() error) *search.Reader {
 	return x.Open(owned.Has, pause)
 }
 
-// Refusal returns the error reply if indexes cannot be changed in this region, or "".
+// Refusal returns the error reply if indexes cannot be changed in this region, or "". Only one
+// region may change them, even if several regions write.
 func (s Search) Refusal() string {
 	switch {
 	case s.m.region.state.IsCopy():
@@ -63,7 +65,9 @@ func (k catalogKeeper) setIndexes(r *wire.Reader) string {
 	if refusal := k.m.Search().Refusal(); refusal != "" {
 		return refusal
 	}
-	// A replication stream is the only writer, and a flush earlier in its entry changes the version.
+	// The version is not checked for a change that is replicated from another server or region.
+	// That stream is the only writer, so there is no conflict to detect, and a flush earlier in the
+	// same log entry may have changed the version.
 	streamed := k.m.streaming && k.m.runs.Has(rules.RedisModules)
 	if k.review(); next.Version != k.m.catalog.Version && !streamed && !planted.On(planted.CatalogUpdateLost) {
 		return ErrCatalogChanged

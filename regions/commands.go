@@ -14,6 +14,8 @@ import (
 // Command returns the REGIONS command. Its handlers call of to get the node's Regions, which is
 // created after the command table.
 func Command(of func() *Regions) *transport.Command {
+	// The flags of subcommands for applications (client), for operators (order), and for other
+	// regions (between), which authenticate with REGIONS LINK instead of AUTH.
 	const client = command.NoScript | command.NoMulti
 	const order = client | command.Admin | command.Stale
 	const between = order | command.NoAuth | command.Loading | command.AllowBusy | command.SkipSlowlog | command.SkipMonitor
@@ -90,6 +92,7 @@ func okHandler(do func(r *Regions, s *transport.Session, words []string) error) 
 	}
 }
 
+// fail replies with an error. A shard's errors get the same reply as in any other command.
 func fail(s *transport.Session, err error) {
 	for _, ofGroup := range []error{store.ErrUncertain, store.ErrNotLeader, store.ErrNoQuorum, store.ErrLoading, store.ErrClosed, store.ErrOverloaded} {
 		if errors.Is(err, ofGroup) {

@@ -13,9 +13,10 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// If the node at the other end of a link fails, its region continues without it, and so must the link.
-// Each node therefore checks the nodes to which it has links, on separate connections. If one keeps
-// failing while another node of its region passes, its links are closed, and new ones go to that node.
+// A link is a connection to a node of another region. If that node fails, its region continues
+// without it, and so must the link. Each node therefore checks the nodes to which it has links, on
+// separate connections. If one keeps failing while another node of its region passes, its links are
+// closed, and new ones go to that node.
 //
 // A shorter timeout on each call would need no checks. But blocked commands can have none, and it would
 // interrupt writes whenever the whole path to the region is slow, when no other node would do better.
@@ -37,7 +38,8 @@ var checkPadding = make([]byte, 1500)
 // errAbandoned ends the calls to an abandoned node. Another node of its region is available.
 var errAbandoned = errors.New("one of its nodes does not respond")
 
-// serveCheck implements callCheck.
+// serveCheck implements callCheck. It returns nothing, which fails the check, if this node cannot
+// reach a primary in its own region.
 func (r *Regions) serveCheck() []byte {
 	ctx, cancel := context.WithTimeout(r.ctx, 2*recheckInterval)
 	defer cancel()
@@ -70,7 +72,8 @@ func (ls *links) checkTasks(s *state, wanted map[any]func(context.Context)) {
 	}
 }
 
-// addrsOf returns a region's addresses, followed by the other seeds.
+// addrsOf returns a region's addresses, followed by the other seeds, which are the addresses that
+// the operator has supplied.
 func addrsOf(m *roster.Member, seeds []string) []string {
 	return slices.Concat(m.Addrs, slices.DeleteFunc(slices.Clone(seeds), func(a string) bool { return slices.Contains(m.Addrs, a) }))
 }
@@ -156,6 +159,7 @@ func (c *nodeChecks) passesAnew(ctx context.Context, addr string, timeout time.D
 	return l.check(ctx)
 }
 
+// note restarts the time for which an address counts as failing.
 func (c *nodeChecks) note(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

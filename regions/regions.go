@@ -81,7 +81,9 @@ type Regions struct {
 	messages   messages
 	dropped    droppedDeltas
 	ends       logEnds
-	started    atomic.Pointer[startingPoint] // nil: the other regions answered when this node started
+	// started has the version vectors from when this node started, if it could not reach the other
+	// regions then. They serve to count the writes that only this region has (only_here.go).
+	started atomic.Pointer[startingPoint]
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc

@@ -18,10 +18,13 @@ import (
 // step by step. Each step ends with a membership change that applies only if the membership is
 // still the one with which the step began, so concurrent attempts by other nodes are harmless.
 //
-// A region writes under an incarnation (stamp.Life), and starts a new one when it has lost writes.
-// Each slot has a version vector, which tells which writes of each incarnation it contains. The
-// steps compare these vectors between regions. roster.Region documents the flags that select a
-// step.
+// A region writes under an incarnation (stamp.Life), which consists of the region's number and a
+// count, and starts a new one when it has lost writes. Each slot has a version vector, which tells
+// which writes of each incarnation it contains: the timestamp of the newest, and their number. The
+// steps compare these vectors between regions.
+//
+// Normally only the primary region (Home) writes. Merges means that several regions do.
+// roster.Region documents the flags that select a step.
 
 // roleTasks adds the task that calls step, if this node is the primary of the first shard. A
 // database that has never had regions (s is nil) gets the task only if its configuration names a
@@ -58,13 +61,15 @@ func (r *Regions) step(ctx context.Context, s *state) error {
 	recovered, known := r.opt.Server.Recovered()
 	next := s.Region.Clone()
 	switch next.SetAddrs(r.links.ownAddrs()); {
-	case s.Out && s.Aside < 0:
+	case s.Out && s.Aside < 0: // This region was removed, and has not counted its writes yet.
 		return r.countUnreplicated(ctx, s)
 	case s.Out:
 		return nil
 	case known && recovered != s.Recovered:
+		// The server was recovered from a minority of its nodes, so it may have lost writes.
 		return r.changeIfCurrent(s, func(region *roster.Region) error { region.Recovered = recovered; region.Lost(); return nil })
 	case next.Member(s.ID).Said != s.Member(s.ID).Said:
+		// This region's addresses have changed. Said is their version.
 		return r.changeIfCurrent(s, func(region *roster.Region) error { *region = next; return nil })
 	case s.Restored: // This comes first, because a restored region may not fetch until it is renewed.
 		return r.renew(ctx, s)
@@ -75,6 +80,8 @@ func (r *Regions) step(ctx context.Context, s *state) error {
 	case s.IsHome() && !s.Ready:
 		return r.activatePrimary(ctx, s)
 	case s.IsHome() && s.Switching():
+		// The database is switching to several writers. Appointing this region again pauses its
+		// writes, and activatePrimary then completes the switch.
 		return r.changeIfCurrent(s, func(region *roster.Region) error { region.MoveHome(s.ID); return nil })
 	case s.AwaitsKeys():
 		return r.activatePatterns(ctx, s)
@@ -178,6 +185,9 @@ func (r *Regions) hasForked(ctx context.Context, s *state) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	// There are two signs of a fork. Within a slot, this region has a later write than another
+	// region, but no more writes in total. Across slots, its newest write is clearly later than one
+	// that only another region has.
 	newest, firstLost := int64(0), int64(math.MaxInt64-forkAfter)
 	for _, m := range s.Others() {
 		theirs, err := r.links.at(&m, s.Seeds).vectors(ctx, 0)
@@ -227,7 +237,9 @@ func (r *Regions) activatePatterns(ctx context.Context, s *state) error {
 }
 
 // adoptIncarnations makes the primary region responsible for cleaning up after ended incarnations,
-// once all regions have the same writes from them.
+// once all regions have the same writes from them. With several writers, each region cleans up
+// after its own writes, for example by deleting a key whose expiry it has set. An incarnation that
+// ended with a restore or a removal needs a successor for that.
 func (r *Regions) adoptIncarnations(ctx context.Context, s *state) error {
 	over := s.Over()
 	if err := r.compare(ctx, s, func(mine, theirs stamp.Vector) bool {
@@ -248,9 +260,10 @@ const catchUpTimeout = 3 * time.Second
 // compare returns nil if all shards of all regions use membership s, and fits holds for each slot's
 // local vector and the vector that each other region reported after adopting s.
 //
-// Each shard is asked twice. The first query shows that it no longer executes writes that s
-// forbids. The second waits for the write-backs of cross-shard transactions that have already
-// executed.
+// Each shard is asked twice. The first query (totals) fails unless the shard uses s, and so shows
+// that it no longer executes writes that s forbids. The second waits for the write-backs of
+// cross-shard transactions that have already executed. These bring a transaction's changes to its
+// other shards, whose vectors lack them until then.
 func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs stamp.Vector) bool) error {
 	view, own := s.standing.View, askLocal(r.opt.Server)
 	if i := slices.IndexFunc(s.Others(), func(m roster.Member) bool { a := r.heartbeats.of(m.ID); return a.unreachable() }); i >= 0 {
@@ -294,7 +307,9 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 }
 
 // countUnreplicated counts the writes of this removed region that the others lack, and stores the
-// result in roster.Region.Aside.
+// result in roster.Region.Aside. REGIONS shows it, so that the operator can judge the loss. It
+// compares with the primary region or, if heartbeats to that one fail, with the first region that
+// responds.
 func (r *Regions) countUnreplicated(ctx context.Context, s *state) error {
 	own := askLocal(r.opt.Server)
 	// All shards must have adopted the removal, or one might still be writing.

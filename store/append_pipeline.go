@@ -36,6 +36,8 @@ type pipeliningTransport struct {
 }
 
 // AppendEntriesPipeline implements raft.Transport. The library calls it after each single request.
+// A distance of zero means that a majority of the voters is near, or that the round trip is
+// unknown.
 func (t pipeliningTransport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
 	link, ok := t.r.trans.(distantTransport)
 	if !ok || !t.r.opt.pipelines || t.r.Serving() == 0 || t.r.distance() == 0 {
@@ -78,7 +80,8 @@ func (p *appendPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *ra
 	}
 	f := &appendFuture{args: args, resp: resp, start: time.Now()}
 	if f.wait = p.link.StartAppend(p.id, p.addr, args, resp); f.wait == nil {
-		// The request is too large to keep its order, or there is no connection. Send it alone.
+		// The request needs several messages or a separate connection, so it might not keep its
+		// order, or there is no connection. Send it alone.
 		if !p.awaitFewerThan(1) {
 			return nil, errPipelineEnded
 		}

@@ -49,7 +49,8 @@ func (d *Disk) StagingRoom(staged int64) int64 {
 // Staged returns the bytes that the replica has of the restore in progress.
 func (g *Group) Staged() int64 { return g.Snapshots.staged.Load() }
 
-// coveredBytes returns the memory and the staged bytes that a snapshot of m covers.
+// coveredBytes returns the memory and the staged bytes that a snapshot of m covers. It is recorded
+// with each snapshot's size, to estimate the size of the next one.
 func coveredBytes(m *fsm.Machine) int64 {
 	_, pending := m.Staging().Size()
 	return m.Used() + pending

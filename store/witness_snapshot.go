@@ -139,6 +139,8 @@ func (w *Witness) refresh(damaged bool) error {
 		return err
 	}
 	behind := w.logBytes.Load()
+	// behind is the size of the log after the stored snapshot. A new snapshot is due once that has
+	// reached both the threshold and the size of the stored one.
 	if !damaged && (behind < w.opt.SnapshotBytes || behind < have.Size) {
 		return errNotDue
 	}
@@ -159,6 +161,8 @@ func (w *Witness) refresh(damaged bool) error {
 	case next.Index <= have.Index, next.Index-have.Index < applied-next.Index && behind < busyLogs*w.opt.SnapshotBytes:
 		return errNotDue // A data node will soon take a snapshot that covers more of the log.
 	}
+	// The snapshot will replace a part of this node's log, so it must end with an entry of that
+	// log.
 	if next.Index != have.Index || next.Term != have.Term {
 		var at raft.Log
 		if err := w.logs.GetLog(next.Index, &at); err != nil {

@@ -8,8 +8,20 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file reads and writes a chunk of samples in Redis's RDB encoding, so that time series can
+// move between Redis and Quorate, which has its own encoding (redis.go). A chunk is either raw,
+// with 16 bytes per sample, or compressed.
+//
 // Redis compresses chunks as in the Gorilla paper (Pelkonen et al., 2015), and fills each byte from
-// its lowest bit. It stores the encoder's state, from which it continues after loading.
+// its lowest bit. It stores the encoder's state, from which it continues after loading. The first
+// sample is in the chunk's header. Each later one has two parts:
+//
+//   - The time, as the change of the interval between samples. Up to six ones select its width, and
+//     a zero ends them if there are fewer than six.
+//   - The value, XORed with the previous one. A zero bit means that they are equal. Otherwise, only
+//     the bits between the leading and the trailing zeros (the window) are stored. A second bit
+//     tells whether the previous window still applies, or a new one comes first: 5 bits for the
+//     leading zeros, and 6 for its length minus one.
 
 // gorillaWidths are the bits of a change of the interval, by the number of ones that precede it.
 var gorillaWidths = [...]int{0, 5, 8, 11, 15, 32, 64}
@@ -51,6 +63,8 @@ func (g *gorilla) read(n int) uint64 {
 
 func signExtend(v int64, width int) int64 { return v << (64 - width) >> (64 - width) }
 
+// encode appends a sample. It reuses the previous window if the value fits, and that wastes fewer
+// bits than the 5+6 that describe a new one.
 func (g *gorilla) encode(s Sample) {
 	change, ones := s.Time-g.time-g.interval, 0
 	for signExtend(change, gorillaWidths[ones]) != change {
@@ -121,6 +135,8 @@ func writeRedisChunk(w keyspace.ItemWriter, samples []Sample, raw bool) {
 	w.Bytes(append(g.data, make([]byte, size-len(g.data))...))
 }
 
+// readRawChunk passes the samples of an uncompressed chunk to add. writeRedisChunk shows the
+// fields.
 func readRawChunk(r keyspace.ItemReader, add func(Sample) error) (err error) {
 	_, count, _, g := r.Unsigned(), r.Unsigned(), r.Unsigned(), gorilla{data: r.Bytes()}
 	if count > uint64(len(g.data)/rawSampleBytes) {
@@ -132,6 +148,7 @@ func readRawChunk(r keyspace.ItemReader, add func(Sample) error) (err error) {
 	return err
 }
 
+// readGorillaChunk is like readRawChunk, for a compressed chunk.
 func readGorillaChunk(r keyspace.ItemReader, add func(Sample) error) error {
 	_, count, _ := r.Unsigned(), r.Unsigned(), r.Unsigned()
 	g := gorilla{value: r.Unsigned(), time: int64(r.Unsigned()), leading: noWindow, trailing: noWindow}

@@ -18,8 +18,10 @@ import (
 )
 
 // invalidationStream receives a shard's changed keys from its primary, for this node's CLIENT
-// TRACKING clients. The sending side is in changes.go. After a change of primary, the node
-// subscribes again and invalidates all keys.
+// TRACKING clients, which cache values and must be told when to drop them. The primary sends
+// sequentially numbered messages, called notices (changes.go). After a change of primary, the node
+// subscribes again. Whenever notices may have been missed, as then, it invalidates all keys with
+// Tracker.Replaced.
 //
 // The keys of a forwarded read are tracked only once its response arrives, so their invalidations
 // may arrive first. The stream therefore retains recent changes, and replays in order those that
@@ -53,7 +55,8 @@ const (
 	silentFor = 2 * time.Second
 )
 
-// Subscribe implements transport.Others.
+// Subscribe implements transport.Others. It subscribes to the changes of all shards, and keeps the
+// subscriptions alive for as long as wanted returns true.
 func (s *Servers) Subscribe(wanted func() bool) error {
 	fw := s.fw
 	fw.mu.Lock()
@@ -273,7 +276,9 @@ func (f *Group) serveChanged(from string, req, dst []byte) []byte {
 	h.seen = max(h.seen, next)
 	h.more.Broadcast()
 	if d := f.fw.opt.Delivery; d != nil && d.Pending() {
-		return append(dst, 1) // see SvcDelivered
+		// Messages for clients of other nodes are still in transit, as with CLIENT TRACKING
+		// REDIRECT. This byte asks the primary to wait for them with SvcDelivered.
+		return append(dst, 1)
 	}
 	return dst
 }
@@ -301,12 +306,12 @@ func (f *Group) deliverNotices(at uint64, list []byte) (uint64, error) {
 			list = list[size+more+int(length):]
 			t.Changed(int64(client), key)
 			h.keep(recentChange{at, int64(client), append([]byte{}, key...)})
-		case noticeApplied:
+		case noticeApplied: // The end of a log entry's changes.
 			t.Applied()
-		case noticeReplaced:
+		case noticeReplaced: // Any key of the shard may have changed.
 			f.replaced()
 			h.keep(recentChange{at: at})
-		case noticeFound:
+		case noticeFound: // A blocked command from this node has been served.
 			if len(list) < 8 {
 				return at, errChange
 			}
@@ -330,10 +335,16 @@ func (h *invalidationStream) keep(c recentChange) {
 	}
 }
 
-// deliverUpTo waits for the notices that precede the response to u. It then replays notes, in which
-// the primary has recorded the batch's reads (see fsm.Notification), so that the session tracks
-// their keys. If notices or notes were lost, it invalidates the client's whole cache. number is the
-// subscription with which u was sent, and noticeMark is as in answer.
+// deliverUpTo brings a client's tracking up to date before it gets the replies to u, a batch of
+// commands that this node has forwarded to the primary. number is the subscription with which u was
+// sent, or 0. The other arguments come from the primary's response:
+//
+//   - noticeMark is 1 plus the number of notices that precede the response, or 0 if the primary
+//     does not have the subscription. deliverUpTo first waits for those notices.
+//   - notes records the batch's reads, each with its place in the sequence of notices (see
+//     fsm.Notification). deliverUpTo replays them, so that the session tracks their keys.
+//
+// If notices or notes were lost, it invalidates the client's whole cache.
 func (f *Group) deliverUpTo(number, noticeMark uint64, notes []byte, u *fsm.Unit) {
 	if number == 0 && len(notes) == 0 {
 		return
@@ -350,13 +361,16 @@ func (f *Group) deliverUpTo(number, noticeMark uint64, notes []byte, u *fsm.Unit
 	}
 	tracked := number != 0 && u.Tracked()
 	from, begun := uint64(0), false
+	// Notify calls at before each read. It replays the changes between the previous read and this
+	// one, so that the client's reads and invalidations keep the order that they had at the
+	// primary.
 	at := func(place uint64) {
 		if tracked && !lost && begun {
 			f.missed(u.Client, from, place)
 		}
 		from, begun = place, true
 	}
-	cut := func() { lost = true }
+	cut := func() { lost = true } // The primary has truncated the notes.
 	if err := u.Notify(notes, at, cut); err != nil {
 		f.fw.opt.Logger.Error("cannot decode the primary's response to a batch", "error", err)
 		lost = true
@@ -364,7 +378,7 @@ func (f *Group) deliverUpTo(number, noticeMark uint64, notes []byte, u *fsm.Unit
 	if tracked && lost {
 		t.Missed(u.Client, 0, nil)
 	} else if begun {
-		at(h.seen)
+		at(h.seen) // The changes since the last read.
 	}
 }
 

@@ -20,7 +20,9 @@ import (
 // the participants or lenders, stay locked until a write-back brings their new values.
 //
 // This file has both sides of the request with which a transaction locks a participant's keys and
-// gets their values. A granted lock with its values is an fsm.Loan.
+// gets their values. A granted lock with its values is an fsm.Loan. If the client has used WATCH on
+// keys in that shard, the request names its watch (WatchedPart), and fails with store.ErrWatched if
+// they may have changed.
 //
 // Waiting for a lock can take long, and no RPC stays open for that: a connection allows only a few
 // concurrent calls, and the write-backs that release locks must get through. After inlineReplyWait,
@@ -76,7 +78,10 @@ const briefWait = 50 * time.Millisecond
 
 // lockOptions limits a lock request. The zero value waits for the lock, and sets no size limit.
 type lockOptions struct {
-	maxBytes int  // if non-zero, use LendNow with this limit on the values' memory
+	// If maxBytes is non-zero, the request does not wait for other nodes' transactions. It also
+	// locks nothing if the values take more memory than that, because their shard should then
+	// coordinate the transaction.
+	maxBytes int
 	brief    bool // wait for at most briefWait
 }
 
@@ -421,6 +426,7 @@ func (l *Coordinator) report(node string, svc byte, req []byte) {
 	})
 }
 
+// serveLent implements svcLent: it passes a delayed result to the lock request that waits for it.
 func (l *Coordinator) serveLent(_ context.Context, _ string, r *reader) ([]byte, error) {
 	of := lockID{id: r.text()}
 	of.group = r.group()

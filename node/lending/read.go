@@ -24,7 +24,16 @@ import (
 // between the last look and the first validation. A majority confirms each validation, so the looks
 // need no confirmation.
 //
-// Blocked commands also use looks, to be notified of changes (block.go).
+// A look can also carry commands of a transaction whose keys are all in that shard. The shard runs
+// them and returns their replies instead of the values, which may be much larger. The code calls
+// these commands questions (part.asked), and their replies answers (answers.go).
+//
+// The copied values and answers are charged to a memory budget through a budget.Meter, because many
+// clients may read the same large key at once (read_memory.go).
+//
+// Blocked commands such as BLPOP also use looks, to be notified of changes (block.go). One that
+// removes elements has a position (fsm.Place) in each key's queue of blocked clients, and is
+// notified when its turn comes.
 
 // maxLooks is the number of optimistic attempts before a read takes locks, so that concurrent
 // writes cannot starve it.
@@ -35,7 +44,7 @@ type look struct {
 	group  uint32
 	values []fsm.HeldKey
 
-	answers [][]byte // replies to part.asked
+	answers [][]byte // the shard's replies to the questions
 
 	// A local primary uses local and watch, and a remote one uses remote and number.
 	local  Group
@@ -85,9 +94,9 @@ func (l *Coordinator) callAll(n int, request func(i int) (to *slots.Node, svc by
 	}
 }
 
-// lookOnce reads and watches the keys in all shards concurrently. ok is false if a key is locked
-// for writing, a shard cannot answer its commands, or the copies exceed the budget. On success, the
-// caller must end the looks with unwatch or unchanged.
+// lookOnce reads and watches the keys in all shards concurrently. Each part has the keys of one
+// shard. ok is false if a key is locked for writing, a shard cannot answer its questions, or the
+// copies exceed the budget. On success, the caller must end the looks with unwatch or unchanged.
 //
 // If touched is set, it is called when a key may have changed, from any goroutine and possibly
 // under a mutex. If place is set, changes to the keys lead to place.Turn instead, and touched
@@ -294,6 +303,7 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 	values := valuesOf(looks)
 	defer l.noteTransfers([]*fsm.Unit{u}, values, began)
 	mark := u.Mark()
+	// For this attempt, replace the commands that the shards have answered with their replies.
 	if op := &u.Ops[0]; q != nil {
 		tx, errorReplies := q.answered(op.Tx, looks)
 		defer func(tx []fsm.Op) { op.Tx = tx }(op.Tx)
@@ -453,6 +463,8 @@ func (l *Coordinator) dropLook(of lookID) {
 	}
 }
 
+// serveUnchanged implements svcUnchanged: it ends another node's look, after validating it if the
+// request asks for that.
 func (l *Coordinator) serveUnchanged(_ context.Context, from string, r *reader) ([]byte, error) {
 	of := lookID{from, r.Number()}
 	check := r.Byte() == 1

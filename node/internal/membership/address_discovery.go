@@ -18,6 +18,11 @@ import (
 // A discovery round sends a bounded number of requests, whatever the cluster's size. It contacts
 // members that are missing or advertise a new address, and a few others in rotation. A member that
 // has been missing for long is tried less often, because it contacts the others when it returns.
+//
+// Besides a member's known addresses, there are two kinds of candidates. A hint is an address at
+// which a peer has found a missing member. An entry is an address in the initial node list, the
+// configured nodes from which the cluster was formed. A node also searches for its own entry, the
+// one at which it answers its own hello, because that is the address that it normally advertises.
 
 const (
 	soughtAtOnce = 16 // Missing members, and initial node entries, tried per round.
@@ -38,8 +43,10 @@ type search struct {
 	leadsTo map[string]string // The node that responded at each entry.
 	entry   core.Address      // This node's entry, if found.
 
-	moved    time.Time // Since when the map has had an old address that cannot be updated.
-	reported bool      // Whether that was logged.
+	// moved is since when the slot map has had an old address of this node, which the cluster
+	// cannot update until all nodes are upgraded.
+	moved    time.Time
+	reported bool // Whether that was logged.
 }
 
 // sought is the discovery state of one member.
@@ -230,7 +237,8 @@ func (ad *Addresses) entryIn(answers map[string]core.Hello, before core.Address)
 	return before
 }
 
-// elsewhere returns the address of a member on another machine, or "".
+// elsewhere returns the address of a member on another machine, or "". If there is one, this node
+// should not advertise a loopback address (see Addresses.rename).
 func (s *search) elsewhere() string {
 	found := *s.ad.book.found.Load()
 	for _, id := range slices.Sorted(maps.Keys(found)) {

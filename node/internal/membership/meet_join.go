@@ -103,8 +103,8 @@ func (j *Join) serveInvite(ctx context.Context, _ string, req []byte) ([]byte, e
 	}
 }
 
-// mayAdmit prevents a single node from joining another cluster until done is called. It fails if a
-// join is in progress.
+// mayAdmit prevents a single node from joining another cluster until done is called, so that it can
+// admit a node to its own (see errJoining). It fails if a join is in progress.
 func (j *Join) mayAdmit(ctx context.Context) (done func(), err error) {
 	if !j.n.ClusterMode() || len(j.n.Map().Nodes) != 1 {
 		return func() {}, nil
@@ -123,7 +123,8 @@ func (j *Join) mayAdmit(ctx context.Context) (done func(), err error) {
 }
 
 // ReleaseDefaultSlots unassigns all slots if they are served only by default, because no operator
-// has assigned any.
+// has assigned any. It makes room for the first explicit assignment, by CLUSTER ADDSLOTS or by a
+// joining node that brings its slots.
 func (j *Join) ReleaseDefaultSlots(ctx context.Context) error {
 	m := j.n.Map()
 	if m.Claimed {
@@ -178,6 +179,8 @@ func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 	if len(m.Nodes) != 1 {
 		return errJoining // Another node has just joined this one.
 	}
+	// Nodes that this one has sent ahead to another cluster learn of their removal from it, so it
+	// may follow only after they have left.
 	if !j.ahead.gone(ctx, j.n.Core) {
 		return errNotYet
 	}
@@ -188,6 +191,8 @@ func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 		return err
 	}
 	defer done()
+	// A pending join is recorded on disk. A record for the same cluster means that an earlier
+	// attempt may have succeeded.
 	before, entered := j.meetingNoted()
 	entered = entered && before.Cluster == to.Cluster
 	if err := j.saveMeeting(to); err != nil {

@@ -198,7 +198,7 @@ func (r *Replacement) ProbeMissing(m *slots.Map) (often bool) {
 		r.n.Spawn(func() {
 			var both sync.WaitGroup
 			defer both.Wait()
-			both.Go(func() { r.callMissed(p) })
+			both.Go(func() { r.callMissed(p) }) // In plain mode, probe the client port too.
 			defer r.probes.wasCalled(p)
 			if d := r.callAt([]probeTarget{p}); d != nil {
 				r.displace(d)
@@ -406,9 +406,12 @@ func (r *Replacement) serveProbe(_ context.Context, _ string, req []byte) ([]byt
 	case call.Cluster == cluster, slices.Contains(older, call.Cluster), r.n.IsSuperseded():
 		// Nothing changes here. A sender in a superseded cluster learns that from the response.
 	case cluster != "" && slices.Contains(call.Supersedes, cluster):
+		// The sender's cluster was recovered from this one, and serves in its place.
 		r.n.Spawn(func() { r.displace(&core.Supersession{Cluster: call.Cluster, At: call.Clients, Superseded: true}) })
 	case !r.n.ClusterMode() || !r.isAtPlace(call.Place):
+		// This node cannot replace the member in response to this probe.
 	case cluster == "":
+		// This is a new node, which has not created a cluster yet.
 		r.hearCall(call)
 	case call.Majority && len(m.Nodes) == 1 && !m.Claimed:
 		// The probe is late: this node has created its own cluster, but was assigned no slots.

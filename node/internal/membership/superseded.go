@@ -18,7 +18,8 @@ import (
 // A node is superseded if another cluster serves in its place: its cluster was recovered from a
 // survivor while it was down, or it holds keys of its own at the address of another cluster's
 // missing member. It learns that from the probes that nodes send to their members' addresses
-// (replacement.go), and must stop serving, or clients would write to two diverging data sets.
+// (replacement.go), and must stop serving, or clients would write to two diverging data sets. The
+// code also calls such a node displaced.
 //
 // The node closes its replicas, keeps their files, and returns an explanatory error to clients. A
 // marker file preserves this state across restarts, because the other cluster may not be reachable

@@ -46,6 +46,8 @@ func (ld *Leadership) HandleDisconnect(id string) {
 		}
 	}
 	ld.n.Pace.Stir()
+	// In cluster mode, an exit matters even if the node leads nothing, because it can then be
+	// marked as failed before the silence timeout.
 	if len(ld.ledBy(id)) == 0 && !ld.n.ClusterMode() || !ld.leaders.TryExitCheck(id) {
 		return
 	}

@@ -43,7 +43,8 @@ func NewSettings(n core.MapWriter, startup settingsStartup,
 	return Settings{n: n, startup: startup, memory: memory}
 }
 
-// RegisterServices registers this part's handlers on the peer port.
+// RegisterServices registers this part's handlers on the peer port. A node that has changed the ACL
+// users polls SvcUsers to wait until the others have applied the change.
 func (st *Settings) RegisterServices() {
 	st.n.Mux.HandleInline(core.SvcUsers, func(_ string, _, dst []byte) []byte {
 		return binary.BigEndian.AppendUint64(dst, st.users.Load())
@@ -119,9 +120,10 @@ func (st *Settings) AwaitSharing(ctx context.Context) bool {
 }
 
 // FollowSettings starts applying the cluster's settings. It must be called once, before clients are
-// served. apply receives revisions in order, possibly skipping some, and returns the errors of
-// individual directives by name. While it refuses a value, it is called again with the same
-// revision. check validates proposed values for this node.
+// served. known is the revision that the node has already loaded from its disk. apply receives
+// revisions in order, possibly skipping some, and returns the errors of individual directives by
+// name. While it refuses a value, it is called again with the same revision. check validates
+// proposed values for this node.
 func (st *Settings) FollowSettings(known uint64, apply func(*slots.Settings) map[string]string, check func(map[string][]byte) error) {
 	st.n.WhenClustered(func() { st.beginSettings(known, apply, check) })
 }
@@ -150,6 +152,8 @@ func (st *Settings) beginSettings(known uint64, apply func(*slots.Settings) map[
 	st.n.Spawn(func() { st.followSettings(f) })
 }
 
+// followSettings applies each new revision in the slot map, and retries refused values, until the
+// node stops.
 func (st *Settings) followSettings(f *appliedSettings) {
 	if st.startup.AwaitFiles() == core.ErrStopping { // Applying appendfsync needs an open log.
 		return
@@ -276,6 +280,8 @@ func (st *Settings) inTouch() bool {
 }
 
 // LimitOps returns the operations that set a shard's encoding thresholds to the configured values.
+// These are the sizes up to which values use a compact encoding, such as hash-max-listpack-entries.
+// They are part of the shard's replicated state, so its leader changes them through the log.
 func (st *Settings) LimitOps(m *fsm.Machine) (ops []fsm.Op) {
 	if st.n.Options.Limits == nil {
 		return nil
