@@ -27,7 +27,8 @@ import (
 //	noteTruncated  nothing; later records were dropped
 type Notification struct {
 	// Place returns the number of invalidations announced so far, which orders a read among them.
-	// It may be nil.
+	// The session's node registers the read only when the reply arrives, so it must then replay the
+	// invalidations that were announced after the read. Place may be nil.
 	Place func() uint64
 
 	mu        sync.Mutex // No replicated state depends on what it guards.

@@ -124,7 +124,8 @@ type WriteSet struct {
 	all  bool
 }
 
-// Add adds the keys that u may change.
+// Add adds the keys that u may change. Those are all keys if it may change one that it does not
+// name, as a script may, or TS.ADD with the destination of a compaction rule (mayChangeLinks).
 func (s *WriteSet) Add(u *Unit) {
 	s.AddDeclared(u)
 	for i := range u.Ops {

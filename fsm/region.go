@@ -52,7 +52,7 @@ type Standing struct {
 	Life   stamp.Life  `json:"life"`            // This region's incarnation, or 0 without regions.
 	Base   stamp.Stamp `json:"base"`            // For slots without a vector; 0: not yet received.
 	Writes bool        `json:"writes"`          // This region accepts writes.
-	Homes  *Homes      `json:"homes,omitempty"` // Nil if the database was never active-active.
+	Homes  *Homes      `json:"homes,omitempty"` // Who writes each key; nil if never active-active.
 }
 
 func (s *Standing) text() string {
@@ -101,6 +101,15 @@ func ParseRegionState(text string) (*RegionState, error) {
 }
 
 // regionPart is what a machine keeps about regions. Only state is replicated.
+//
+// The shard collects the effects of each entry (the commands that a Redis replica would receive)
+// from the command feed, turns them into deltas, and buffers those in recent for other regions to
+// fetch.
+//
+// complete is a time (Unix ms, or 0 if unknown) such that the shard has all writes that other
+// regions had acknowledged by then. It tells operators how old this region's data may be. progress
+// is how far the shard has replicated each other region, and held has the deltas that its primary
+// has fetched but cannot apply yet.
 type regionPart struct {
 	state   *RegionState // Nil if there have never been regions.
 	effects slotEffects  // Those of the running entry.
@@ -136,7 +145,9 @@ func (r Region) evicts(db int, key []byte) bool {
 	return !r.State().Has() || !r.State().IsCopy() && r.stamps(db, hashslot.Of(key), key)
 }
 
-// regionCommands lists the internal writes and reads for regions.
+// regionCommands lists the internal writes and reads for regions. Apart from #roster and #text,
+// the writes carry data from other regions, or maintain its metadata. Their formats are described
+// in region_apply.go, region_merges.go, region_bundles.go and region_expiry.go.
 var regionCommands = []*Command{
 	forwardableRegionLine("#ROSTER", 2), forwardableRegionLine("#TEXT", 2),
 	{Write: replyOK, Reach: ChangesAll, Level: rules.Regions, Spec: command.Spec{Name: "#FROM", Arity: 4}},
@@ -220,6 +231,9 @@ func (r Region) run(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	return true
 }
 
+// setRoster runs a #roster transaction, and reports whether it has installed the state. A shard
+// that follows an external server (REPLICAOF) refuses one that names an epoch, because a database
+// cannot both do that and have regions.
 func (r Region) setRoster(tx []Op) bool {
 	var text []byte
 	for _, line := range tx[1:] {
@@ -237,9 +251,14 @@ func (r Region) setState(next *RegionState) {
 	m, before := r.m, r.State()
 	r.makePieces()
 	m.region.state = next
+	// After a change of role, the streams of change captures (CHANGES CREATE) may lack changes.
+	// Restarting the captures tells their readers so.
 	if before.IsCopy() != next.IsCopy() && !planted.On(planted.RegionKeepsEpoch) {
 		m.Captures().restartAll(capture.Region)
 	}
+	// anew means that the region has joined, left or started over, which voids its replication
+	// history. The buffered deltas are also dropped if their kind changes (Merges), or if an
+	// active-active region gets a new incarnation.
 	anew := !before.Has() || !next.Has() || before.Since != next.Since
 	if anew || before.Merges() != next.Merges() || next.Merges() && before.Life != next.Life {
 		m.region.recent.Reset(m.index)
@@ -250,15 +269,18 @@ func (r Region) setState(next *RegionState) {
 		// This region was the only writer until now, so it has all acknowledged writes.
 		m.region.complete.Store(m.now)
 	}
+	// Delete the CRDT metadata ("marks") of the old history. Vectors are deleted only if the region
+	// has left. Otherwise, a new Since is enough to void them.
 	for slot := uint16(0); before.Has() && (anew || before.Merges() != next.Merges()) && slot < hashslot.Count; slot++ {
 		if r.dropMarks(slot); !next.Has() {
 			r.deleteHidden(slot, vectorName(nil, slot))
 		}
 	}
+	// A secondary region refuses clients' writes (Elsewhere). A refusal for another reason stays.
 	if m.writeRefusal == NoRefusal || m.writeRefusal == Elsewhere {
 		m.writeRefusal = m.standing()
 	}
-	r.listen()
+	r.listen() // Collect effects only while there are regions.
 }
 
 // metadataKey appends the hidden key under which a slot stores the replication metadata with the
@@ -283,7 +305,8 @@ func (r Region) Vector(dst stamp.Vector, slot uint16) stamp.Vector {
 }
 
 // vectorAndOrigin is like Vector, and also returns the slot's origin: its newest timestamp when the
-// database became active-active.
+// database became active-active. Keys from before then have no timestamp of their own, so merges
+// use the origin instead.
 func (r Region) vectorAndOrigin(dst stamp.Vector, slot uint16) (stamp.Vector, stamp.Stamp) {
 	var name, number [32]byte
 	s := r.State()
@@ -315,6 +338,8 @@ func (r Region) setVectorAndOrigin(slot uint16, v stamp.Vector, origin stamp.Sta
 	r.putHidden(slot, vectorName(name[:0], slot), text)
 }
 
+// putHidden sets a hidden key of a slot. It adds the value to the machine's rolling digest, and has
+// the key sent again if the slot is migrating to another shard.
 func (r Region) putHidden(slot uint16, name, value []byte) {
 	m := r.m
 	if e := m.ks.DB(keyspace.Aside).Find(slot, name); e != nil {
@@ -341,7 +366,8 @@ func (r Region) deleteHidden(slot uint16, name []byte) bool {
 // migratedStatePrefix marks the record that carries the source's Standing in a slot migration. It
 // is encoded as the deletion of a hidden key, whose name continues with the time of Region.Complete
 // and the Standing. Without it, the target might not know yet that another region has become the
-// primary region, and accept writes to the slots.
+// primary region, and accept writes to the slots. The time is sent because the target must not
+// report its new slots as more up to date than they were in the source.
 const migratedStatePrefix = "standing "
 
 // appendStanding adds the shard's Standing to a migration chunk, unless it was already sent.
@@ -367,6 +393,7 @@ func (r Region) acceptMigrated(op *Op) bool {
 	}
 	time, standing, _ := strings.Cut(text, " ")
 	complete, _ := strconv.ParseInt(time, 10, 64) // Zero means unknown.
+	// If several migrations to this shard are in progress, the earliest time counts.
 	if part := &r.m.region; len(r.m.Transfer.taking) <= 1 || complete < part.incomingComplete {
 		part.incomingComplete = complete
 	}

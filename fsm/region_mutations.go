@@ -12,14 +12,16 @@ import (
 // command has changed, and how: two increments add up, whereas two assignments conflict. A mutation
 // record states that. A command's "effects" are the commands that a Redis replica would receive.
 //
-// This file collects mutation records (converge.Deed), which commands produce if several regions
-// write.
+// This file collects the mutation records (converge.Deed) of a log entry while it runs. They then
+// become the entry's deltas, which the other regions merge (region_deltas.go).
 //
 // Most records are derived from a command's effects (feed.go). An effect without a rule of its own
 // counts as replacing its keys, which is always safe. A handler records its mutations itself if it
 // increments a counter, or if its effect does not name the changed elements.
 
-// suppressMutations ignores effects until the returned function is called.
+// suppressMutations ignores effects until the returned function is called. Code that records a
+// change itself, such as the expiry of a key, calls it so that the effects of that change do not
+// add a second record.
 func (r Region) suppressMutations() (again func()) {
 	part := &r.m.region
 	before := part.said
@@ -27,6 +29,9 @@ func (r Region) suppressMutations() (again func()) {
 	return func() { part.said = before }
 }
 
+// record adds a mutation record if this shard is the one that replicates the change (stamps), or if
+// the key is another shard's that a cross-shard transaction has brought here (borrowed). In the
+// latter case, attachMutations later sends the record to that shard.
 func (r Region) record(db int, key []byte, deed converge.Deed) {
 	slot := hashslot.Of(key)
 	if borrowed := r.m.KeyLoans.step.has(db, key); borrowed || r.stamps(db, slot, key) {
@@ -42,7 +47,8 @@ func (r Region) addRecord(slot uint16, db int, key []byte, deed converge.Deed, b
 }
 
 // recordBefore runs before a write. It records the previous length of the command's lists, which
-// its effects do not reveal.
+// its effects do not reveal. A list's edits are later replayed on the position identifiers of its
+// elements (converge/list.go). If it has none yet, they must be created for that length.
 func (r Region) recordBefore(c *frame, cmd *Command) {
 	if r.m.region.said = false; cmd.Group != "list" {
 		return
@@ -81,7 +87,10 @@ func (e *effect) RecordWritten(mutation converge.Deed) {
 
 func (e *effect) Send(args ...[]byte) { e.region.note(e.db, args[1], args...) }
 
-// recordMutations derives the mutation records from the effect, whose first key is key.
+// recordMutations derives the mutation records from the effect, whose first key is key. A patch is
+// a record that holds the command itself, which other regions can replay instead of receiving the
+// whole value. It is used for commands that allow it (Patches), and for streams that only one
+// region writes.
 func (e *effect) recordMutations(key []byte) {
 	stream := writesStream(e.cmd)
 	switch {
@@ -102,9 +111,13 @@ func (r Region) shares(key []byte) bool {
 	return r.State().Merges() && !r.m.streaming && r.State().Homes.writer(key) == Everybody
 }
 
-// In a cross-shard transaction, mutation records return to the participants with their keys, in a
-// note named mutationsName. Otherwise, a participant would see an increment as a new value, which
-// would conflict with another region's increment instead of adding to it.
+// In a cross-shard transaction, the participating shards lock their keys and transfer them to a
+// coordinating shard. That shard runs the commands, and sends each participant its changed keys (a
+// write-back). A write-back can also carry notes: named metadata that is encoded like a hidden key.
+//
+// Mutation records return to the participants in a note named mutationsName. Otherwise, a
+// participant would see an increment as a new value, which would conflict with another region's
+// increment instead of adding to it.
 
 const mutationsName = "deeds"
 
@@ -155,7 +168,7 @@ func (r Region) acceptMutations(lo *lockSet, changed []HeldKey) {
 			// destination of a compaction rule. That leaves no record.
 			r.record(h.DB, h.Key, converge.Replace())
 		case told[watchedKey{h.DB, string(h.Key)}]:
-		case h.Value == nil && h.Aside == nil:
+		case h.Value == nil && h.Aside == nil: // No command has deleted it, so it has expired.
 			r.recordExpiry(h.DB, h.Key)
 		case !r.wasRead(&h):
 			r.record(h.DB, h.Key, converge.Replace())

@@ -54,6 +54,7 @@ func (sc *Scripting) warn(text string) {
 
 // NeedsEngine reports whether a batch would run or compile a script on the old engine, although the
 // cluster's level already selects the new one. An entry of that level must then be applied first.
+// The store checks this before reads, because they log no entry that would switch the engine.
 func (sc *Scripting) NeedsEngine(u *Unit, level rules.Level) bool {
 	return !sc.m.level.Has(rules.LuaEngine) && level.Has(rules.LuaEngine) && usesScripts(u.Ops)
 }

@@ -10,7 +10,8 @@ import (
 
 // This file keeps the caching, compiling and running of Lua scripts from exhausting the process's
 // memory. Replicas must decide alike, so logged commands are checked against the "allowance": a
-// memory budget that the primary logs with the entry.
+// memory budget that the primary logs with the entry. An allowance of 0 means that there is no
+// limit. A write that another server or shard has already committed is exempt (cannotRefuse).
 //
 // Under a memory limit, loaded scripts and libraries count like data. EVAL works without the cache, so
 // it uses only a small part of the free memory. Evicting scripts instead would break clients that rely on
@@ -90,7 +91,7 @@ func (m *Machine) admitScript(gate *local.Gate) bool {
 	if m.scriptRoom == nil || !m.memoryIsLimited() {
 		return false
 	}
-	// A node has two gates, and local.Running can track 64 scripts.
+	// A node has two gates, for reads and for dry runs, and local.Running can track 64 scripts.
 	const fewest, most = 2, 32
 	gate.Enter(int(min(max(m.scriptRoom()/(smallestScript/2), fewest), most)))
 	return true

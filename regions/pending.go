@@ -23,6 +23,10 @@ import (
 // vector of its slot (its mark), and reads of that slot take the slow path in own_writes.go until
 // the slot has caught up.
 //
+// A change to the function libraries (FUNCTION LOAD, for example) belongs to no slot. Its mark is
+// the digest of the libraries (marks.functions) and the sum of all slots' vectors (marks.writes).
+// Only one such mark is kept: the one whose sum counts the most writes.
+//
 // Failing such a write would need no state. But the write has happened, so its reply (a popped
 // element, for example) would be lost, and a lagging region could not write at all. Storing the
 // vectors in the region membership was also rejected: each change of it restarts replication.
@@ -143,7 +147,8 @@ func usesFunctions(c *fsm.Command) bool {
 }
 
 // sharePending sends marks to the other nodes of this region, and adds the marks in their answers.
-// The request is a byte that is 1 if it asks for their marks, followed by the encoded marks.
+// The request is a byte that is 1 if it asks for their marks, followed by the encoded marks. A node
+// asks for them when it starts, because marks are kept only in memory.
 func (t *forwarder) sharePending(m marks, wantsTheirs bool) {
 	request := []byte{0}
 	if wantsTheirs {

@@ -18,6 +18,10 @@ import (
 // its own decisions, such as the time, the random seed, evictions and memory limits. A waiter is a
 // client that is blocked in a command such as BLPOP. As in Redis, it must be served directly after
 // the write that unblocks it, so a batch may be cut there and continue in the next entry.
+//
+// The primary logs most of its decisions as internal operations in front of the clients' commands
+// (the preface). fsm.Known drops those that the cluster's feature level does not allow yet, because
+// a replica of an older release could not apply them.
 
 // proposal is an entry in flight, with the requests that wait for it.
 type proposal struct {
@@ -89,6 +93,9 @@ func newDraft(b *proposal, dst []byte, s *preface, reqs []*request) draft {
 	return d
 }
 
+// add appends a batch to the entry. A command that runs in several shards while it keeps them
+// paused has the ID of that pause in Unit.Held. The ID is logged so that a reader of all shards'
+// logs can tell which batches were one command.
 func (d *draft) add(u *fsm.Unit) {
 	if u.Held != 0 && d.holds {
 		d.text = fsm.AppendHeld(d.text, u.Held)
@@ -98,7 +105,9 @@ func (d *draft) add(u *fsm.Unit) {
 }
 
 // addOrdered adds u, a part of the batch whole, so that the operations after a script are skipped
-// if the script must be retried, for example with keys of another shard (fsm/ordered.go).
+// if the script must be retried, for example with keys of another shard (fsm/ordered.go). The same
+// applies to a write that may change keys which its arguments do not name (WritesLinks), as TS.ADD
+// does with the destination of a compaction rule.
 func (d *draft) addOrdered(u, whole *fsm.Unit) {
 	if !d.ordered || whole.Order == fsm.Unordered || len(whole.Ops) == 1 || !u.RunsScript() && !u.WritesLinks() {
 		d.add(u)
@@ -127,7 +136,7 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 	s := g.preface(reqs, true)
 	b.now, b.short = s.head.Time, len(s.limits) > 0
 	b.level = s.head.Rules
-	g.Blocked.claim(b, b.now)
+	g.Blocked.claim(b, b.now) // Puts the waiters that can be served now into b.served.
 	if len(reqs) == 0 && len(b.served) == 0 {
 		return nil, dst, nil
 	}
@@ -152,15 +161,16 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 // group itself puts in front of clients' commands.
 type preface struct {
 	head       fsm.Header
-	clock      []fsm.Op // see lease_clock.go
+	clock      []fsm.Op // advances the clock by which clients' leases expire (lease_clock.go)
 	databases  []fsm.Op // database settings that replicas need
 	limits     []fsm.Op // evictions, and restrictions for the commands
 	alone      bool     // nothing may follow the limits
-	writeBacks []fsm.Op // see Participant.completedWriteBacks
+	writeBacks []fsm.Op // drops the cross-shard results that other shards have received
 }
 
-// preface reads the current state. exact means that no other entry can change it before this one.
-// Only then can keys be chosen for eviction.
+// preface makes the primary's decisions for an entry of reqs from the shard's current state. exact
+// means that no other entry can change that state before this one. Only then can keys be chosen for
+// eviction. It is false for an entry that may overlap with others in flight (independent.go).
 func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	now, level := g.now(), g.opt.Level()
 	g.mu.RLock()
@@ -172,6 +182,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	} else {
 		g.Eviction.rounds = 0
 	}
+	// If this node lets scripts call commands that are flagged noscript, all replicas must too.
 	s.limits = append(s.limits, g.machine.Scripting.Let()...)
 	// The following limits enforce the memory limit of the process, not maxmemory
 	// (memory_share.go). If memory is low, commands that Redis flags as denyoom are refused. If it
@@ -183,6 +194,10 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	} else if room := g.growthLimit(reqs); mayOutgrow(reqs, room) {
 		s.limits = slices.Insert(s.limits, 0, g.machine.LimitGrowth(room)) // A later maxmemory limit overrides it.
 	}
+	// Replicas must refuse the same writes, so they check them against logged numbers instead of
+	// their own free memory. The ceiling limits values that grow in large steps, such as Bloom
+	// filters. The allowance limits writes that may allocate far more than their arguments, such as
+	// scripts.
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.Reserves() }) {
 		s.limits = append(s.limits, fsm.Known(g.machine.Ceiling(reservableMemory()), level)...)
 	}
@@ -227,7 +242,9 @@ func (g *Group) expiresWith(reqs []*request) int {
 }
 
 // fillEntry adds requests to an entry until it is closed, and returns the rest. Only the first
-// decidable requests may have watched keys.
+// decidable requests may have watched keys. Watches are not replicated, so the primary decides here
+// whether each EXEC runs, on the state before the entry. That decision holds only if nothing
+// earlier in the entry, such as a waiter's command, can change a watched key.
 func (g *Group) fillEntry(d *draft, reqs []*request, decidable int) (left []*request) {
 	for i, q := range reqs {
 		if d.closed || !g.Blocked.prepare(d, reqs[i:]) {
@@ -251,6 +268,10 @@ func (g *Group) fillEntry(d *draft, reqs []*request, decidable int) (left []*req
 
 // addRequest adds a request and the waiters that it serves to an entry. It returns false if the
 // entry ends before the request's last operation.
+//
+// The batch is split after each operation that may unblock a waiter, and the commands of the
+// waiters that it serves go between the parts. If the primary cannot tell which those are, the
+// entry ends there, and the next one continues the batch at request.from.
 func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 	for from, more := q.from, true; more; {
 		u := q.unit

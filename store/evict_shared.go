@@ -18,7 +18,8 @@ import (
 type SharedMemory interface {
 	// Active reports whether the shards share a limit.
 	Active() bool
-	// Admit waits until a write may add about growth bytes, or until waiting cannot help.
+	// Admit waits until a write may add about growth bytes, or until waiting cannot help. A write
+	// that holds locks does not queue behind earlier writes, which may be waiting for those locks.
 	Admit(growth int64, holdsLocks bool)
 	// Release must follow Admit when the write has finished.
 	Release(growth int64)
@@ -52,7 +53,9 @@ type EvictionOrder struct {
 	Paced bool   `json:"paced"` // No write is waiting, so the eviction gives way to clients.
 }
 
-// orders passes one EvictionOrder at a time to the proposer.
+// orders passes one EvictionOrder at a time to the proposer, the goroutine that builds the shard's
+// log entries. Evict stores the order in next, and proposes an empty batch to cause an entry. The
+// proposer then calls ordered, which chooses the keys on the state that the entry will run on.
 type orders struct {
 	turn   chan struct{} // capacity 1; guards pacer
 	pacer  *pacer
@@ -139,7 +142,8 @@ func (ev *Eviction) ordered(now int64) []fsm.Op {
 	return ops
 }
 
-// Expect records the primary's usage for Expected.
+// Expect records, for Expected, the usage that the shard's primary on another node has reported in
+// its answer to a survey or an order.
 func (ev *Eviction) Expect(u MemoryUsage) { ev.expected.Store(&u) }
 
 // Expected returns UsedMemory and CanEvict, without the keys that the primary is known to have

@@ -32,7 +32,9 @@ const askAgain = 5 * time.Millisecond
 // replica forgets it, and campaigns unless another replica does so first. Succeed returns when an
 // election has started or a leader is known, or after about one election timeout.
 func (r *Replica) Succeed(ctx context.Context, gone string) {
-	r.timers.stir() // The node may restart soon, and then needs the commit index.
+	// Restore the normal timers if the group is quiescent. The node may restart soon, and then needs
+	// the commit index.
+	r.timers.stir()
 	if _, leader := r.raft.LeaderWithID(); slots.NodeOf(string(leader)) == gone {
 		r.log.Info("the leader's process has ended", "leader", gone)
 		r.succeed(ctx, leader)

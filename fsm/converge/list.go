@@ -18,6 +18,10 @@ import (
 // are stored in a parallel metadata list, at the same indexes, so pushes and pops stay cheap. A
 // list that predates active-active replication, or was too large for a delta when it was written,
 // gets its position list on its first change.
+//
+// The "visible" list is the value in the keyspace, which clients read. Local commands change it
+// first, and writeList then repeats their edits on the position list. Changes from other regions
+// are applied to both lists by mergeListCells.
 
 // item encodes an item of the position list: the element's position and its mark.
 func (k *key) item(c *cells.Cell) []byte {
@@ -197,6 +201,7 @@ func (k *key) writeList(d *keyChanges, at stamp.Stamp) (touched []cells.Cell, ok
 	return slices.CompactFunc(w.cells, func(a, b cells.Cell) bool { return cells.Compare(a, b) == 0 }), ok
 }
 
+// note records that the element at a position has changed. It is deleted unless it gets a value.
 func (w *listWriter) note(place []byte) *cells.Cell {
 	w.cells = append(w.cells, cells.Cell{Kind: keyspace.KindList, Name: place})
 	return &w.cells[len(w.cells)-1]
@@ -209,6 +214,10 @@ func (w *listWriter) put(place, value []byte) []byte {
 	return w.item(c)
 }
 
+// edit applies one mutation record to the position list. A splice replaces d.b elements from index
+// d.a, or at the tail if that is End, with d.words. If one value replaces one element, it keeps the
+// position. edit returns false if the record does not fit the list, or if no position can be
+// generated.
 func (w *listWriter) edit(d mutation) (ok bool) {
 	s := splice{at: int(d.a), n: min(int(d.b), w.l.Len())}
 	if d.a == End {
@@ -290,6 +299,8 @@ func (k *key) mergeListCells(theirs *cells.Key, m cells.Meeting) (ok bool) {
 		}
 	}
 	own.Merge(theirs, false, m)
+	// Turn each run of adjacent merged elements into one splice for each of the two lists. They are
+	// applied from the back, so that the indexes of the remaining ones stay valid.
 	var ofValues, ofPlaces []splice
 	for i := range own.Cells {
 		value, there := own.Cells[i].Value()

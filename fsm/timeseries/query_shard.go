@@ -15,6 +15,13 @@ import (
 //
 // A shard clones the matching series under its lock, and reads their samples without it. Releasing
 // the lock between series would shorten the pause, but could miss a series that is renamed meanwhile.
+//
+// The option LATEST adds one sample to a series that is the destination of a compaction rule: the
+// time bucket that is still open, which is computed from the rule's source series. If the source is
+// in another shard, the part lists that rule instead of results. The client's node then reads the
+// buckets with an internal query of the kind openBuckets, and repeats the query with them in
+// Query.buckets (see Gather). If Query.buckets is nil, the caller cannot do that, and such a query
+// fails.
 
 // maxPartBytes is below the largest frame between nodes.
 const maxPartBytes = 128 << 20
@@ -78,7 +85,8 @@ func (q *Query) Select(shard Shard) (matches []Match, err error) {
 	return matches, nil
 }
 
-// narrowest returns the indexed filter with the fewest keys.
+// narrowest returns the indexed filter with the fewest keys. Select looks up those keys in the
+// shard's index of labels, and checks the other filters only on them.
 func (q *Query) narrowest(db *keyspace.DB) (best filter) {
 	fewest := math.MaxInt
 	for _, f := range q.filters {
@@ -103,6 +111,11 @@ func (q *Query) passes(labels []keyspace.Label) bool {
 
 // Part evaluates the matches, and returns the shard's input for Merge. It calls pause before
 // each series, and stops if that returns an error.
+//
+// A part is a sequence of encoded Results. If the query carries buckets for LATEST, the part starts
+// with a field that lists the rules whose buckets are missing, and ends there if there are any.
+// With GROUPBY (reduces), the shard combines the series of each group itself, and sends the
+// reducer's states instead of all samples.
 func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
 	if q.buckets != nil && q.kind != openBuckets {
 		missing := q.missingBuckets(matches)

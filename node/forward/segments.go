@@ -15,15 +15,18 @@ import (
 //     exception is consecutive cross-shard scripts (scripts_batch.go).
 //   - Commands that name all their keys may share a segment across shards. The shards run their
 //     parts in parallel, because most of a command's time is spent waiting for the commit.
-//   - A script may use any key, so it shares a segment only with operations of its own shard. If it must
-//     run again, that shard skips the operations after it (fsm.Order). Many scripts that alternate
-//     between shards run like cross-shard scripts instead.
+//   - A script may use any key, so it shares a segment only with operations of its own shard. It
+//     must run again if it needs a key of another shard, or is not cached in this one. The shard
+//     then skips the operations after it (fsm.Order). Many scripts that alternate between shards
+//     run like cross-shard scripts instead.
 //
 // With quorate-pipeline-order strict, no segment spans shards, so different keys keep their order
 // too. Committing a pipeline as one cross-shard transaction would also do that, but it changes what
 // blocked clients get and what happens when memory is full.
 
-// runSegment runs the first segment of a batch, and sets Unit.Ran if operations are left.
+// runSegment runs the first segment of u, a batch of one connection's pipelined commands. If
+// operations are left, it sets Unit.Ran to the number that it has answered. do sends operations to
+// one shard, for example with Group.Do.
 func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	m, order, mark, length := s.fw.n.Map(), u.Order, len(u.Reply.Buf), len(u.Ops)
 	if m.Level.Has(rules.OrderedUnits) {
@@ -36,6 +39,7 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error
 	if m.Sharded() {
 		shards = s.segment(m, u, buf[:0])
 		if length = len(shards); length < len(u.Ops) {
+			// Consecutive cross-shard scripts run together, so that they share their commits.
 			if n := s.batchLength(m, u, 0); n > 1 {
 				u.Window = widened(u.Window)
 				return s.runBatch(u, 0, n)
@@ -83,7 +87,7 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, shards []uint32) []uint32 {
 		op := &ops[i]
 		reaches := op.Reaches()
 		if reaches {
-			s.patterns.predict(m, op)
+			s.patterns.predict(m, op) // Adds the undeclared keys that it will probably need.
 			oneShard = true
 		}
 		at := s.groupNumber(m, op)
@@ -95,6 +99,7 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, shards []uint32) []uint32 {
 			break
 		}
 		if shards = append(shards, at); reaches {
+			// A transaction cannot be retried after NOSCRIPT, so all shards get its scripts first.
 			(&allGroups{s: s, u: u}).shareTxScripts(op)
 		}
 		if alone || reaches && !stopsBehind(u, op) {
@@ -115,7 +120,8 @@ func stopsBehind(u *fsm.Unit, op *fsm.Op) bool {
 // and its replies begin at mark.
 func (s *Shards) completeSegment(m *slots.Map, u *fsm.Unit, mark int, do func(*Group, *fsm.Unit) error) {
 	i := u.FirstRetryable()
-	// If the reads have only measured their replies (Missing), the session repeats the whole batch.
+	// Missing counts the bytes that reads have left out because their replies were too large. The
+	// session then reserves memory for them and repeats the whole batch, so a retry is pointless.
 	if i < 0 || u.Missing > 0 || s.retryAsBatch(m, u, mark, i) {
 		return
 	}
@@ -131,6 +137,9 @@ func (s *Shards) completeSegment(m *slots.Map, u *fsm.Unit, mark int, do func(*G
 // resend implements dispatch.Target.Resend. After a slot has left a shard, that shard skips the
 // rest of its operations in the segment, while the other shards run theirs. resend sends the
 // skipped ones again together, because retrying each alone would cost it a commit.
+//
+// encoded holds the replies of the operations from index from on. resend returns them with the new
+// replies in place of the old ones, or nil if there were fewer than two operations to send.
 func (s *Shards) resend(u *fsm.Unit, from int, encoded []byte, do func(*Group, *fsm.Unit) error) []byte {
 	m, ops, part := s.fw.n.Map(), u.Attempted()[from:], u.Part()
 	var indexes []int

@@ -17,11 +17,13 @@ import (
 
 // SvcRoom makes the primary evict keys if it is short of memory: the number of the caller's
 // subscription to CLIENT TRACKING invalidations (8 bytes) -> answer.noticeMark (8 bytes), which
-// tells the caller how many of them to wait for.
+// tells the caller how many of them to wait for. It is that number plus one, or 0 if the primary
+// has no such subscription.
 const SvcRoom byte = 132
 
-// ScriptAccess implements transport.Group. If a follower does not know the script, it catches up
-// and checks again, because the script may have just been loaded.
+// ScriptAccess implements transport.Group. It tells from a script's flags what the command that
+// runs it may do. If a follower does not know the script, it catches up and checks again, because
+// the script may have just been loaded.
 func (f *Group) ScriptAccess(cmd *fsm.Command, args [][]byte) (a command.Access, known bool) {
 	g := f.replica()
 	if g == nil {

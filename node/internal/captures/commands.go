@@ -45,7 +45,8 @@ func persist(ctx context.Context, limit time.Duration, failure string, try func(
 	}
 }
 
-// checkMemory refuses a new capture if the streams could crowd out the data, as they are never evicted.
+// checkMemory refuses a new capture if the streams could crowd out the data, as they are never
+// evicted. Keep is the size above which a capture's stream is trimmed.
 func checkMemory(current catalog.Catalog, def *catalog.Capture, maxMemory int64) error {
 	left := maxMemory / 2
 	for _, other := range current.Captures {
@@ -77,7 +78,7 @@ func (c *Captures) Create(ctx context.Context, def *catalog.Capture, maxMemory i
 		if _, err := c.askAt(ctx, fsm.CatalogSlot, request{Message: fsm.AddCapture(def)}); err != nil {
 			return err
 		}
-		current, err := c.spread(ctx)
+		current, err := c.spread(ctx) // Copies the master to all shards, and activates the capture.
 		if err != nil {
 			return err
 		}
@@ -224,7 +225,8 @@ func (s survey) describe(def catalog.Capture, complete bool) Info {
 	return info
 }
 
-// StreamAt implements fsm.Options.CaptureAt.
+// StreamAt implements fsm.Options.CaptureAt. It asks the shard of key for the capture whose stream
+// is stored there, or nil if there is none, and whether that shard is in a secondary region.
 func (c *Captures) StreamAt(db int, key []byte) (def *catalog.Capture, secondary bool, err error) {
 	s, err := c.askAt(context.Background(), hashslot.Of(key), request{Key: &streamKey{db, key}})
 	if err != nil {

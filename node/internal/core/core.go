@@ -161,7 +161,8 @@ func (c *Core) GroupOfSlot(slot int) *store.Group {
 	return c.table.Load().group(c.Map().Slots[slot])
 }
 
-// Control returns the replica of the control group, or nil.
+// Control returns the replica of the control group, or nil. That Raft group stores the slot map,
+// the ACL users and the cluster-wide settings.
 func (c *Core) Control() *store.Replica { return c.control.Load() }
 
 // Replica returns the local replica of any group, including the control group, or nil.

@@ -130,7 +130,8 @@ func (r *Replication) PermitTakeover(to *slots.Node) {
 }
 
 // serveEntrust stores the permission to take over and responds with the data directory. It responds
-// with "" if this node lacks entries or is stopping.
+// with "" if this node lacks entries or is stopping. A primary on the same machine needs the
+// directory to revoke the permission while this node is stopped (see renounce).
 func (r *Replication) serveEntrust(_ context.Context, from string, req []byte) ([]byte, error) {
 	var at datadir.Entrustment
 	if err := json.Unmarshal(req, &at); err != nil {

@@ -17,7 +17,8 @@ import (
 // its existing shard. The shard keeps serving, because it was started with cluster timeouts and a
 // transport that can be connected later (core.LateLink).
 //
-// From then on, the identity decides whether the node is clustered, not the configuration.
+// From then on, the node's identity, which is stored in its data directory, decides whether the
+// node is clustered, not the configuration.
 
 // JoinRequest describes a node that wants to join this node's cluster.
 type JoinRequest struct {
@@ -138,8 +139,8 @@ func (bt *Bootstrap) NewStandaloneLink() *core.LateLink {
 	return bt.sole
 }
 
-// EnsureClustered turns a standalone node into a single-node cluster. Its slot map is committed in
-// the background; see core.MapWriter.AwaitFormed.
+// EnsureClustered turns a standalone node into a single-node cluster, because resharding needs a
+// slot map. The map is committed in the background; see core.MapWriter.AwaitFormed.
 func (bt *Bootstrap) EnsureClustered() error {
 	defer bt.n.LockMembership()()
 	if bt.n.Clustered() {

@@ -65,7 +65,8 @@ func (ld *Leadership) goesOnWithout(r *store.Replica) bool {
 	return there > voters/2
 }
 
-// Stay undoes HandOver, so that the node may lead again.
+// Stay undoes HandOver, so that the node may lead again. It is called if the shutdown is abandoned
+// because the final save has failed.
 func (ld *Leadership) Stay() {
 	ld.left.Store(false)
 	ld.leaving.Store(false)

@@ -73,7 +73,8 @@ func (h *Health) muchSlower(took, other time.Duration) bool {
 	return h.isSlow(took) && other > 0 && took >= slowerBy*other
 }
 
-// writesSlower reports whether another node's disk is much slower than this one's.
+// writesSlower reports whether another node's disk is much slower than this one's. A leader checks
+// this before it returns a shard to its preferred leader (preferred_leader.go).
 func (h *Health) writesSlower(ctx context.Context, node *slots.Node) bool {
 	own, _ := h.ownWriteTime()
 	return own > 0 && h.muchSlower(h.writeTimeOf(ctx, node), own)

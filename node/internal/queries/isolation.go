@@ -89,6 +89,8 @@ func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() err
 		}
 		asked = len(shards)
 	}
+	// Each answer lists the slots that its shard serves. Unless every slot is listed exactly once,
+	// slots are migrating, and some may be in a shard that is not paused.
 	var covered coverage
 	for i := 0; i < asked && err == nil; i++ {
 		_, err = covered.read(answers[i])
@@ -125,8 +127,9 @@ func PauseKind(body []byte) byte {
 	return 0
 }
 
-// servePause implements core.SvcPauseWrites. At the end of a pause, it returns one byte if a gap is
-// needed.
+// servePause implements core.SvcPauseWrites. At the start of a pause, it returns the slots that the
+// shard serves. At the end, it confirms that this node is still the primary, because another one
+// could have accepted writes, and returns one byte if a gap is needed.
 func (q *Queries) servePause(ctx context.Context, from string, body []byte) ([]byte, error) {
 	r := wire.Reader{Rest: body}
 	shard, holder, begin := r.Number(), r.Number()|1, r.Bool()
