@@ -19,9 +19,10 @@ import (
 // Every replica compares each write with that, immediately before it runs. The primary's check remains
 // necessary, because shards share the memory.
 //
-// A transaction is refused only as a whole: before it begins (allocation_tx.go), or by rolling it back
-// to a savepoint. After an irreversible command, and in a script without a savepoint, only the write
-// itself fails.
+// A transaction is refused only as a whole: before it begins (allocation_tx.go), or by rolling it
+// back to a savepoint, which keeps the old values (savepoint.go). Setting the savepoint's
+// wanted.memory requests that rollback. After an irreversible command (wanted.final), and in a
+// script without a savepoint, only the write itself fails.
 
 var allowanceCommand = &Command{Write: onWrite(setAllowance), Level: rules.Allowances, Spec: command.Spec{Name: "#ALLOWANCE", Arity: 2}}
 
@@ -30,7 +31,8 @@ func Allowance(bytes int64) Op {
 	return Op{Cmd: allowanceCommand, Slot: -1, Args: [][]byte{[]byte("#allowance"), strconv.AppendInt(nil, bytes, 10)}}
 }
 
-// DenyGrowth returns the operation that sets Machine.exhausted for the rest of its entry.
+// DenyGrowth returns the operation that declares the memory exhausted (Machine.exhausted) for the
+// rest of its entry. It is logged as an allowance of zero.
 //
 // When memory runs low, the primary first logs DenyMemory, which refuses the commands that are
 // flagged DenyOOM. When it is almost gone, DenyGrowth also refuses those with Command.Grows. They
@@ -38,7 +40,7 @@ func Allowance(bytes int64) Op {
 // a queue.
 func DenyGrowth() Op { return Allowance(0) }
 
-// deniedWhenFull reports whether a full shard refuses cmd.
+// deniedWhenFull reports whether cmd is refused while memory usage is over a limit (Machine.Full).
 func (m *Machine) deniedWhenFull(cmd *Command) bool {
 	return cmd.Flags.Has(command.DenyOOM) || cmd.Grows && m.exhausted
 }
@@ -55,13 +57,19 @@ func (m *Machine) checkGrowth(step func() Result) Result {
 	return result
 }
 
-// cannotRefuse reports whether another server or shard has already committed the current write.
+// cannotRefuse reports whether another server or shard has already committed the current write,
+// which must then run regardless of memory.
 func (m *Machine) cannotRefuse() bool { return m.streaming || m.committed() || m.Transfer.bringing }
 
 // smallNeeds is the size below which a write is exempt, so that it does not fail because another client
 // has used up the allowance.
 const smallNeeds = 16 << 10
 
+// setAllowance implements #allowance. It turns the budget into a ceiling for Keyspace.Used, so that
+// whatever earlier writes of the entry have added counts against it. m.allowance is that ceiling,
+// or zero if there is none. The budget also determines which writes are small enough to be exempt
+// (unchecked), and how much data of cross-shard transactions may wait to be written back to other
+// shards (backlog).
 func setAllowance(c *frame) {
 	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil && n == 0 {
 		c.m.exhausted = true
@@ -70,7 +78,9 @@ func setAllowance(c *frame) {
 	}
 }
 
-// NeedsAllowance reports whether a write of the batch may allocate far more than its arguments.
+// NeedsAllowance reports whether a write of the batch may allocate far more than its arguments. The
+// primary logs its free memory only in entries with such a batch. A cross-shard transaction
+// (Borrowed) always counts as one.
 func (u *Unit) NeedsAllowance() (found bool) {
 	found = u.Borrowed() != nil
 	for i := 0; i < len(u.Ops) && !found; i++ {
@@ -79,6 +89,8 @@ func (u *Unit) NeedsAllowance() (found bool) {
 	return found
 }
 
+// declaresNeeds reports whether the command has an estimate of its memory that may be above zero
+// with these arguments.
 func (o *Op) declaresNeeds() bool {
 	c := o.Cmd
 	return c.Rewrites != nil || c.HasEstimate() && c.ArityOK(len(o.Args)) && (c.MayNeed == nil || c.MayNeed(o.Args))
@@ -87,13 +99,15 @@ func (o *Op) declaresNeeds() bool {
 // allows reports whether n more bytes are within the allowance.
 func (m *Machine) allows(n int64) bool { return m.allowsAfter(n, 0) }
 
-// allowsAfter is allows for a step of an operation whose earlier steps have added to the data.
+// allowsAfter is allows for a step of an operation whose earlier steps have added that many bytes
+// to the data. They count against the exemption for small writes, so that many small steps cannot
+// evade the allowance.
 func (m *Machine) allowsAfter(n, added int64) bool {
 	return m.allowance == 0 || n+added < m.unchecked || m.ks.Used()+n <= m.allowance || m.cannotRefuse()
 }
 
 // disallowsRead reports whether op is a read that exceeds the allowance. It is for reads that every
-// replica runs.
+// replica runs, such as those of a logged script.
 func (m *Machine) disallowsRead(op *Op) bool {
 	return m.allowance > 0 && op.Cmd.ArityOK(len(op.Args)) && op.Cmd.For(op.Args).Write == nil && !m.allows(m.Needs(op))
 }
@@ -106,6 +120,7 @@ func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) 
 		op, rewritten := Op{Cmd: cmd, Args: c.Args, DB: c.DB}, m.rewrites(cmd, c.Args, c.DB)
 		needed, refused := rewritten, false
 		if Wraps(cmd) {
+			// ONCE and FENCE wrap other commands, whose needs count.
 			needed += m.writeNeeds(new(op)) // The argument escapes to the heap.
 		} else {
 			needed += m.Needs(&op)
@@ -114,9 +129,12 @@ func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) 
 			// A module command, such as one that trims a JSON document, may rebuild its value. That
 			// fragments the heap even if the data shrinks, so checkGrowth would miss it.
 			fragments := m.exhausted && cmd.Grows && cmd.Group == "module" && !m.inPlace(&op) && !m.cannotRefuse()
+			// The old values that the savepoint retains count against the allowance too.
 			s.wanted.memory = s.wanted.memory || fragments || !m.allowsAfter(s.retained.add(m.ks, &op, needed, rewritten))
 			refused = s.wanted.memory
 		} else {
+			// A transaction without a savepoint was checked before it began, and must not fail
+			// halfway.
 			refused = (!inTx || s != nil) && !m.allows(needed)
 		}
 		if refused {

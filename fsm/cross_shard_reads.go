@@ -13,8 +13,9 @@ import (
 // replies, so a command such as HLEN does not transfer a whole hash. The read watches all its keys,
 // which ensures that replies and values are from one point in time.
 //
-// The alternative was a stand-in (cross_shard.go) that preserves a property such as the length, type or
-// encoding. It would have to suit every command on the key, and would not help GETRANGE.
+// The alternative was to send a small stand-in for the value (cross_shard.go) that preserves a
+// property such as the length, type or encoding. It would have to suit every command on the key,
+// and would not help GETRANGE.
 
 // AnswerableBy returns, for each command of a transaction, the shard that can answer it alone, or
 // 0. placeOf maps a key to its shard. any reports whether there is such a command.
@@ -23,6 +24,7 @@ func (o *Op) AnswerableBy(placeOf func(db int, key []byte) int) (places []int, a
 	var buf [16]int
 	for i := range o.Tx {
 		step := &o.Tx[i]
+		// Only a read that depends on nothing but the values of its declared keys qualifies.
 		if step.Cmd == nil || len(step.Also) > 0 || !movable(step.Cmd, step.Args) {
 			continue
 		}
@@ -48,8 +50,9 @@ func (o *Op) Question() Op {
 	return Op{Cmd: o.Cmd, Args: o.Args, DB: o.DB, Slot: -1, NoTouch: o.NoTouch, RunAs: o.RunAs}
 }
 
-// Answer runs read commands at the time now (Unix ms), and returns their replies. It returns false
-// if a key has expired by now but not by the shard's committed time, or if a command needs more
+// Answer runs the commands from Question at the time now (Unix ms), and returns their replies. It
+// returns false if a key has expired by now but not by the latest time in the shard's log, in which
+// case the caller commits the time and tries again. It also returns false if a command needs more
 // than a read of this shard.
 func (l *KeyLoans) Answer(questions []Op, proto int, now int64, seed uint64) (replies [][]byte, ok bool) {
 	w, ends := &resp.Writer{Proto: proto, Room: l.m.room}, []int{0} // One buffer, so that Room sees the total.

@@ -23,7 +23,9 @@ import (
 // A backup has two kinds of hidden keys. The replies of ONCE must agree with the data, or a retry would
 // run twice or never. The last fencing tokens keep new tokens from falling.
 
-// isReply reports whether a hidden key is a reply of ONCE. Those are owned by the hashes of user names.
+// isReply reports whether a hidden key is a reply of ONCE. Each hidden key contains the ID of its
+// owner, which is either a feature of the server or, for a reply, the hash of a user name. Replies
+// are therefore recognized by excluding the IDs of the features.
 func isReply(name []byte) bool {
 	switch keyspace.OwnerOf(name) {
 	case 0, converge.Owner, catalogOwner, positionOwner, lease.MarkOwner, lease.TokenOwner:
@@ -34,10 +36,13 @@ func isReply(name []byte) bool {
 
 func isToken(name []byte) bool { return keyspace.OwnerOf(name) == lease.TokenOwner }
 
-// encodeHidden adds a hidden key to a backup if it belongs there.
+// encodeHidden adds a hidden key to a backup if it belongs there. If the snapshot has saved a large
+// value before a write, k has it as a frozen view, which must be released (thawed) in either case.
 func (s *Snapshot) encodeHidden(e *rdb.Encoder, k *keyspace.Entry) {
 	name, frozen := []byte(k.Key()), k.Frozen()
 	if isReply(name) || isToken(name) {
+		// While a cross-shard transaction has locked a key, its expiry is suspended: the time is in
+		// s.lent instead of the keyspace.
 		h := staging.Hidden{Key: name, ExpireAt: max(k.ExpireAt(), s.lent[watchedKey{keyspace.Aside, k.Key()}])}
 		if frozen != nil {
 			h.Value = frozen.Str()
@@ -59,6 +64,8 @@ func (h hiddenKeys) restore(v staging.Hidden) {
 	switch {
 	case !m.serves(int(slot)):
 	case isToken(v.Key):
+		// Tokens are derived from the time. Using up one for the millisecond after the backup's
+		// token makes all later ones higher than that.
 		if token, _ := keyspace.ParseInt(v.Value); token > m.Leases().lastToken(slot) && token < math.MaxInt64/2 {
 			m.Leases().takeToken(slot, token/tokensPerMillisecond+1)
 		}
@@ -67,7 +74,8 @@ func (h hiddenKeys) restore(v staging.Hidden) {
 	}
 }
 
-// deleteReplies forgets all replies of ONCE.
+// deleteReplies forgets all replies of ONCE. An atomic restore calls it when it deletes the old
+// data, because the effects of those commands are deleted too. The fencing tokens stay.
 func (h hiddenKeys) deleteReplies() {
 	for slot := range uint16(hashslot.Count) {
 		var names [][]byte
@@ -88,13 +96,15 @@ func (h hiddenKeys) deleteReplies() {
 var hiddenCommand = &Command{Write: onWrite(mergeHidden), Level: rules.StagedRestore, Binary: true, Reach: ChangesAll,
 	Spec: command.Spec{Name: "#HIDDEN", Arity: 2}}
 
-// MergeHidden returns the operation that adds encoded staging.Hidden values of one shard, for a restore
-// that uses commands.
+// MergeHidden returns the operation that adds encoded staging.Hidden values of one shard. It is for
+// a non-atomic restore, which writes the data with ordinary commands. Those cannot reach hidden
+// keys.
 func MergeHidden(values []byte) Op {
 	return Op{Cmd: hiddenCommand, Args: [][]byte{[]byte("#hidden"), values}, Slot: -1}
 }
 
 func mergeHidden(c *frame) {
+	// A shard that follows another server, or is in a secondary region, takes no writes of its own.
 	if c.m.standing() != NoRefusal {
 		c.Error(c.m.Staging().refusal())
 		return

@@ -12,9 +12,10 @@ import (
 // one. They must still run in order, and stop after one changes an "awaited" key, on which a client
 // is blocked, so that this client is served before the next script.
 //
-// One client's pipelined cross-shard scripts share their key locks and their entry, like the
-// transactions of several clients (lending_batch.go). Each script is one step of that entry. Two
-// lines in its log record (lending_steps.go) keep the order:
+// One client's pipelined cross-shard scripts share their key locks, and one log entry of the shard
+// that runs them (the coordinating shard), like the transactions of several clients
+// (lending_batch.go). Each script is one step of that entry. Two internal commands in the entry
+// (lending_steps.go) keep the order:
 //
 //	#follows               this script runs only if the previous step has run
 //	#awaited <hash> ...    nor does it run after that step has changed one of these keys
@@ -30,9 +31,10 @@ type Pipeline struct {
 	// reply, or a result that is Retryable.
 	Units []*Unit
 
-	// Reached maps a shard to the index of the pipeline's first entry in its log. A client that blocks
-	// later is concurrent with the whole pipeline, and may be ordered after it. Otherwise a consumer
-	// that keeps blocking again would limit each round to one script.
+	// Reached maps a shard to the index of the pipeline's first entry in its log. Only clients that
+	// blocked before that index make a key awaited; the shard gets it as Across.WaitersBefore. A
+	// client that blocks later is concurrent with the whole pipeline, and may be ordered after it.
+	// Otherwise a consumer that keeps blocking again would limit each round to one script.
 	Reached map[uint32]uint64
 }
 
@@ -62,8 +64,12 @@ type pipelineState struct {
 	stopped bool // One of its scripts could not run.
 }
 
-// continues reports whether the next step may run. tentative means that the previous one will be
-// rolled back, so that it unblocks nobody.
+// continues reports whether the next step of the entry may run. A step without #follows does not
+// belong to the previous one's pipeline, and always may.
+//
+// tentative means that an earlier step will be rolled back, for example because its script needs
+// keys that are not locked yet. Later steps then run only to discover their own keys, and are
+// rolled back too. Their changes unblock nobody, so an awaited key does not stop them.
 func (p *pipelineState) continues(follows, tentative bool) bool {
 	if !follows {
 		p.stopped, p.awaited.changed = false, false
@@ -71,7 +77,8 @@ func (p *pipelineState) continues(follows, tentative bool) bool {
 	return !p.stopped && (tentative || !p.awaited.changed)
 }
 
-// stopPipeline skips the scripts that follow the current step. b may be nil.
+// stopPipeline skips the scripts that follow the current step, which could not run and must not be
+// overtaken. b may be nil.
 func (b *runningTx) stopPipeline() {
 	if b != nil && !planted.On(planted.PipelineOvertakes) {
 		b.pipeline.stopped = true
@@ -81,7 +88,9 @@ func (b *runningTx) stopPipeline() {
 // followsBit stands for #follows in a forwarded batch.
 const followsBit = 0x80
 
-// appendPipeline appends WaitersBefore, the number of awaited keys and their hashes, as uvarints.
+// appendPipeline encodes the pipeline's part of a batch that is forwarded to the coordinating
+// shard. It appends WaitersBefore (see Pipeline.Reached), the number of awaited keys and their
+// hashes, as uvarints.
 func (b *Borrowed) appendPipeline(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, b.Tx.WaitersBefore), uint64(len(b.Awaited)))
 	for _, h := range b.Awaited {

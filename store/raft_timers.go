@@ -99,7 +99,8 @@ func (t *raftTimers) pace(term uint64) time.Duration {
 	return t.election << min(term-led-1, maxDoublings)
 }
 
-// adapt sets the timeouts to the term's pace while no leader is known.
+// adapt sets the timeouts to the term's pace while no leader is known. The failure detector calls
+// it before and during elections.
 func (t *raftTimers) adapt(term uint64) {
 	pace := t.pace(term)
 	t.change(func(c *raft.Config) {
@@ -116,6 +117,8 @@ func (t *raftTimers) follow(leader raft.ServerID) {
 	t.change(func(c *raft.Config) {
 		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout, c.CommitTimeout = t.election, t.election, t.election, t.commit
 		t.known = leader
+		// The timeouts above replace those of an idle group with fewer heartbeats (quiescence.go),
+		// so that state ends.
 		t.calm.on.Store(false)
 		t.calm.away.Store(nil)
 		switch leader {

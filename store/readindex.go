@@ -36,9 +36,14 @@ type Mark struct {
 // this replica is the leader.
 func (g *Group) Mark() (m Mark, err error) { return g.MarkFor(0) }
 
-// MarkFor is like Mark for a follower that is in FetchMark. The result is valid only there.
+// MarkFor is like Mark for a follower in FetchMark, which collects the proof of leadership itself
+// to save a round trip. view is a fingerprint of the term, leader and voters that the follower
+// knows. If it matches the leader's own, the leader asks nobody, so the mark is valid only together
+// with that follower's proof.
 func (g *Group) MarkFor(view View) (m Mark, err error) {
-	g.awaitReadable(nil) // Reads at followers also wait for the lock on all keys.
+	// A command such as FLUSHDB may have locked the whole shard (all_keys_lock.go). Reads at
+	// followers must wait for it too.
+	g.awaitReadable(nil)
 	m.Term = g.Serving()
 	if err := g.confirmFor(view); err != nil && !planted.On(planted.MarkWithoutProof) {
 		return m, err
@@ -48,7 +53,8 @@ func (g *Group) MarkFor(view View) (m Mark, err error) {
 		index, due, err := g.machine.Index(), g.Blocked.waiters.Due(), cmp.Or(g.unusable, g.copying())
 		g.mu.RUnlock()
 		if err == nil && due && handed < maxWaiterRounds && !planted.On(planted.ReadBeforeWaiter) {
-			// Serve the blocked clients first. Reads must not see elements that are due to them.
+			// A write may have pushed elements for which clients are blocked, as with BLPOP. Reads
+			// must not see those, so an empty entry serves the clients first.
 			err = g.propose(&fsm.Unit{})
 		} else if err == nil {
 			return Mark{Index: index, Entry: g.termOf(index), Term: m.Term, Time: g.now()}, nil
@@ -182,14 +188,18 @@ func (g *Group) awaitApplied(deadline time.Time, lacks func() bool) error {
 // ReadHere runs a read-only batch on a replica that has reached a mark (see Reach). now is the
 // mark's time, because the local clock may be wrong.
 //
-// It returns false if the leader must run the batch: a key has expired by now but not by the
-// committed time, the read has something to store, a cross-shard transaction has locked its keys
-// for writing, or the state is unusable or stays locked for MaxLocalLag.
+// It returns false if the leader must run the batch: a key has expired by now but not by the latest
+// time in the log, the read has something to store, a cross-shard transaction has locked its keys
+// for writing, or the state is unusable or stays locked for MaxLocalLag. In the first case, the
+// leader must commit the time, or a successor with a slower clock could revive the key.
 func (g *Group) ReadHere(u *fsm.Unit, now int64) bool {
 	if !g.readLockWithin(MaxLocalLag) {
 		return false
 	}
+	// Notifications that the read causes must reach the other nodes before the client gets its
+	// reply.
 	defer g.awaitDelivery()
+	// Read may leave the rest of a long read to Finish, which lets writes run between its steps.
 	u.InSteps = true
 	defer func() { // after the lock is released
 		u.Finish(g.mu.RLocker())

@@ -13,6 +13,10 @@ import (
 // batch collects consecutive commands for one shard, so that they share one log entry or, if they
 // only read, one confirmation of the shard's leadership. The session's goroutine owns it, and
 // Session.flush runs it.
+//
+// A write makes the whole batch go through the log. Reads that would be slow inside a log entry
+// (Command.AvoidsLog), such as VSIM, are therefore kept apart from writes. So are scripts that may
+// turn out not to write (Op.Try), which are first tried as reads.
 type batch struct {
 	unit  fsm.Unit
 	group Group // the shard that will run it

@@ -120,9 +120,12 @@ func parseClientTest(s *Session, option, value string, not bool) (test clientTes
 		return func(c *Session, _ *info, _ *library) bool { return c.kind() == kind }, ""
 	case "USER":
 		user := s.srv.users.Find(value)
+		// Connections to the operator's socket act as a user that is not among the ACL users. Only
+		// they can filter by its name.
 		if operator := s.srv.users.Operator(); value == operator.Name && s.User() == operator {
 			user = operator
 		}
+		// With an LDAP directory, a name that is not an ACL user may still have sessions.
 		if d := s.srv.opts.Directory; user == nil && (d == nil || !d.On()) {
 			return nil, "ERR No such user '" + value + "'"
 		}

@@ -178,6 +178,8 @@ func ParseBody(b []byte, at stamp.Stamp, allowed func(db int, key []byte, comman
 		default:
 			return body, false
 		}
+		// Of the hidden metadata database (Aside), regions exchange only strings, such as the
+		// replies that ONCE keeps for retries.
 		if !allowed(rec.db, rec.name, nil) || rec.db == keyspace.Aside && slices.ContainsFunc(rec.Cells, func(c cells.Cell) bool { return c.Kind != keyspace.KindString }) {
 			return body, false
 		}
@@ -196,7 +198,8 @@ func (b *Body) EachKey(visit func(db int, key []byte)) bool {
 }
 
 // isApplicable reports whether the record's values that are new to this region are valid for the
-// commands that will store them.
+// commands that will store them. own is the version vector of the writes that the region has seen.
+// All records of a body are checked before any is merged, so that an invalid one changes nothing.
 func (rec *record) isApplicable(own stamp.Vector, level rules.Level) bool {
 	for i := range rec.Cells {
 		c := &rec.Cells[i]

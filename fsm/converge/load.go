@@ -41,7 +41,7 @@ func (k *key) length() int {
 	case keyspace.KindHash:
 		return v.Hash().Len()
 	case keyspace.KindStream:
-		return 1 + v.Stream().Len() + len(v.Stream().Groups())
+		return 1 + v.Stream().Len() + len(v.Stream().Groups()) // The stream itself is an element.
 	case keyspace.KindString, keyspace.KindObject:
 	}
 	return 1
@@ -167,6 +167,8 @@ func (k *key) eachMark(visit func(kind keyspace.Kind, name, mark []byte)) {
 	if k.head.is(marked) {
 		k.find(k.metaKey(cellsName, k.field)).Hash().Each(func(name, mark []byte) bool { return add(keyspace.Kind(name[0]), name[1:], mark) })
 	}
+	// A list keeps its marks in a parallel list, each with its element's permanent position, which
+	// serves as the element's name.
 	if k.head.is(positioned) {
 		k.positions().Each(func(_ int, item []byte) bool {
 			place, mark := splitItem(item)
@@ -175,7 +177,8 @@ func (k *key) eachMark(visit func(kind keyspace.Kind, name, mark []byte)) {
 	}
 }
 
-// whole loads the complete CRDT state of the key.
+// whole loads the complete CRDT state of the key. That includes an expired value that is kept as a
+// dump ("parked") because another region may have renewed it; see expiry.go.
 func (k *key) whole() *cells.Key {
 	k = k.unparked()
 	all := &cells.Key{Times: k.head.times, Cells: slices.Grow(k.fullCells(), k.length())}

@@ -8,9 +8,15 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// In an active-active database, commands change the ordinary keyspace and leave mutation records.
-// At the end of a log entry, the elements that these name get timestamps, and are encoded for the
-// other regions. This file defines the records, and summarizes them by key.
+// In an active-active database, commands change the ordinary keyspace and leave mutation records. A
+// record names the changed elements: the parts of a key that regions merge separately, such as hash
+// fields or set members. At the end of a log entry, these elements get timestamps, and are encoded
+// for the other regions. This file defines the records, and summarizes them by key.
+//
+// Expiry has its own records, because another region may have renewed a deadline (the time of
+// expiry) just before it passed. An expired key or hash field is therefore usually only hidden at
+// first: it leaves the keyspace, but its value is kept in the metadata. One region queues the
+// deletion, and carries it out with didDeleteExpired once no renewal can arrive. See expiry.go.
 
 // mutationKind is the type of a mutation record. A record names what a command changed, and holds
 // only what cannot be read from the keyspace at the end of the log entry. A rollback can therefore
@@ -92,7 +98,8 @@ func FieldLapse(until int64, field, value []byte) Deed {
 // Flush records that all keys of a slot were deleted from a database.
 func Flush() Deed { return Deed{mutation{kind: didFlush}} }
 
-// See records the length of a list before a command that may change it.
+// See records the length of a list before a command that may change it. The indexes of the edits
+// that follow refer to that list, whereas the keyspace has only the final one.
 func See(length int) Deed { return Deed{mutation{kind: didObserveLength, a: int64(length)}} }
 
 // Splice records that values replaced up to n list elements, starting at index at. If one value
@@ -122,7 +129,8 @@ func indexOf(word []byte) int {
 // replay on the same value with the same result.
 func Patch(args [][]byte) Deed { return Deed{mutation{kind: didPatch, words: args}} }
 
-// Done records that a consumer group has finished with an entry. See groups.go.
+// Done records that a consumer group has finished with a stream entry, as after XACK, so that other
+// regions do not deliver it again. See groups.go.
 func Done(group []byte, id keyspace.StreamID) Deed {
 	return Deed{mutation{kind: didAck, words: [][]byte{group, cells.EntryName(id)}}}
 }
@@ -178,10 +186,11 @@ type cellChange struct {
 type keyChanges struct {
 	db     int
 	name   []byte
-	writes uint64
+	writes uint64 // The number of records for which Deed.Writes is true.
 
-	// replaced means that the whole value is new, and forever that a command replaced it, which
-	// explicitly removes the deadline.
+	// replaced means that the old value is gone as a whole, by a command or by expiry. forever
+	// means that a command did it, which explicitly removes the deadline. timed means that the
+	// key's deadline was set or removed.
 	replaced, forever bool
 	timed             bool
 	touched           map[string]*cellChange // Keyed by markName.
@@ -207,6 +216,7 @@ func (d *keyChanges) onlyDeadlines() bool {
 	return (d.timed || len(d.touched) > 0) && !d.replaced && len(d.edits)+len(d.patches)+len(d.acked) == 0
 }
 
+// touch returns the summary of an element, which it creates on first use.
 func (d *keyChanges) touch(kind keyspace.Kind, name []byte) *cellChange {
 	if d.touched == nil {
 		d.touched = map[string]*cellChange{}
@@ -224,6 +234,7 @@ func (d *keyChanges) replace(forever bool) {
 	*d = keyChanges{db: d.db, name: d.name, writes: d.writes, replaced: true, forever: forever, expiredFields: d.expiredFields}
 }
 
+// add merges the key's next record into the summary.
 func (d *keyChanges) add(one mutation) {
 	if (Deed{one}).Writes() {
 		d.writes++
@@ -276,6 +287,7 @@ type slotChanges struct {
 	byField map[string]*keyChanges // An index by fieldOf, built once there are many keys.
 }
 
+// of returns the summary of a key, which it creates on first use.
 func (ds *slotChanges) of(db int, name []byte) *keyChanges {
 	const few = 4
 	if ds.byField == nil {

@@ -9,9 +9,14 @@ import (
 // bucket becomes one sample of a destination series. A bucket closes when a later one gets a
 // sample.
 //
-// A bucket is computed from the source when it closes or changes. With a running aggregate, a late
-// sample would replace its bucket with the aggregate of only the samples that retention has left.
-// See carry.go for how a rule remembers the others.
+// A bucket is computed from the source's samples when it closes, and again when a late sample or a
+// deletion changes it. Retention may have freed some of those samples by then. A rule therefore
+// keeps a summary of the freed samples that it still needs, its carry (carry.go). If a bucket has
+// lost samples that no carry covers, its earlier result stays in the destination.
+//
+// The time-weighted average (aggTWA) is the only aggregator that looks beyond its bucket. It
+// averages the line that connects consecutive numbers (samples other than NaN), so it also depends
+// on the nearest number on each side of the bucket.
 
 // A Change deletes the samples from Time to Until, or else puts its sample.
 type Change struct {
@@ -30,7 +35,8 @@ func (d Dialect) Apply(s *Series, c Change) {
 	}
 }
 
-// Affected reports whether a sample at t, which is about to be put, may change the destination.
+// Affected reports whether a sample at t, which is about to be put, may change the destination. The
+// usual sample falls into the open bucket and does not, so the destination need not be looked up.
 func (r Rule) Affected(source *Series, t int64) bool {
 	last, exists := source.Last()
 	if !exists || r.start(t) != r.start(last.Time) {
@@ -59,6 +65,8 @@ func (d Dialect) AfterDelete(r Rule, source, destination *Series, first, last in
 	return c.recompute([]Change{emptied}, append(c.neighbors(first, last), first, last))
 }
 
+// A compaction evaluates one rule on the samples of its source. destination is nil if the caller
+// only reads buckets.
 type compaction struct {
 	Rule
 	reader
@@ -72,7 +80,7 @@ func (d Dialect) compaction(r Rule, source, destination *Series) compaction {
 	}
 	c := compaction{r, reader{series: source}, d, destination}
 	if r.Aggregator == aggTWA && r.carries() && r.carry.count > 0 {
-		c.freed = &r.carry.last
+		c.freed = &r.carry.last // The line may start at a number that retention has freed.
 	}
 	return c
 }
@@ -100,7 +108,8 @@ func (c *compaction) recompute(changes []Change, times []int64) []Change {
 			break
 		}
 		s, filled := c.sample(start)
-		// A bucket that has lost samples to retention never replaces an earlier result.
+		// The rule knows all samples from c.intact() on. An older bucket may have lost some to
+		// retention, so it never replaces an earlier result.
 		if _, exists := c.destination.at(s.Time); exists && s.Time >= c.intact() || !exists && filled {
 			changes = append(changes, Change{s, !filled, s.Time})
 		}
@@ -108,13 +117,16 @@ func (c *compaction) recompute(changes []Change, times []int64) []Change {
 	return changes
 }
 
+// sample returns the destination's sample for the bucket that begins at start. It returns false if
+// the bucket has nothing for the aggregator.
 func (c *compaction) sample(start int64) (Sample, bool) {
 	b := c.ruleBucket(start, MaxTime)
 	return Sample{b.from, c.aggregate(&b, c.Aggregator)}, b.feeds(c.dialect, c.Aggregator)
 }
 
-// WithLatest returns the series at key as it would be if the open bucket of its source closed now.
-// source is the series at the recorded key, or nil.
+// WithLatest implements the LATEST option of reads. It returns the destination series at key as it
+// would be if the open bucket of its source closed now. source is the series at the key that s has
+// recorded as its source, or nil.
 func (s *Series) WithLatest(key []byte, source *Series) *Series {
 	return s.withBucket(source.openBucket(s.LinksAt(key).Source, key))
 }
@@ -132,6 +144,8 @@ func (s *Series) openBucket(key, destination []byte) (_ Sample, filled bool) {
 	return c.sample(c.start(s.tail.last.Time))
 }
 
+// withBucket returns a copy of s that ends with a result of openBucket. It returns s itself if that
+// bucket is empty, or is not later than the newest sample.
 func (s *Series) withBucket(open Sample, filled bool) *Series {
 	if last, exists := s.Last(); !filled || exists && open.Time <= last.Time {
 		return s

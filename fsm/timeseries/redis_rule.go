@@ -23,6 +23,9 @@ var redisAggregators = []Aggregator{
 // noBucket is the start of the open bucket of a rule that has not seen a sample.
 const noBucket = math.MaxUint64
 
+// writeRedisRule writes a rule's destination, bucket duration, alignment and aggregator, and then
+// its open bucket: the start, from redisNaNVersion on whether it has a sample that counts for the
+// aggregator, and the running aggregate.
 func (s *Series) writeRedisRule(w keyspace.ItemWriter, r Rule, version int) {
 	c := Dialect{}.compaction(r, s, nil)
 	b := c.ruleBucket(r.start(s.tail.last.Time), MaxTime)
@@ -38,6 +41,7 @@ func (s *Series) writeRedisRule(w keyspace.ItemWriter, r Rule, version int) {
 	c.writeAggregate(w, &b)
 }
 
+// writeAggregate writes a bucket's running aggregate. Redis defines the fields for each aggregator.
 func (c *compaction) writeAggregate(w keyspace.ItemWriter, b *bucket) {
 	switch c.Aggregator {
 	case aggMin, aggMax, aggRange:
@@ -86,6 +90,9 @@ func (r *redisReader) readRule(newest int64) Rule {
 	}
 	rule.Aggregator = redisAggregators[number-1]
 	filled := r.version < redisNaNVersion || r.Unsigned() != 0
+	// If the rule has not seen a sample, an empty carry makes it ignore those that the series
+	// already has. Otherwise, the aggregate is used only if it is filled and belongs to the bucket
+	// of the newest sample. Without a carry, the bucket is computed from the samples.
 	switch sum := r.readAggregate(rule.Aggregator); {
 	case start == noBucket:
 		rule.carry = &carry{until: newest}

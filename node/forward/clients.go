@@ -12,8 +12,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// In plain mode, commands such as CLIENT LIST cover the clients of all nodes. This file carries the
-// requests for that (see transport/other_nodes.go), and maps client IDs to nodes.
+// In plain mode, several nodes appear to clients as one server, so commands such as CLIENT LIST
+// cover the clients of all nodes. This file carries the requests for that (see
+// transport/other_nodes.go), and maps client IDs to nodes.
 
 // unresponsiveBackoff is how long a node is skipped after a request to it has timed out. Otherwise
 // every published message would wait for that node until it is marked as failed.
@@ -32,7 +33,8 @@ type Servers struct{ fw *Forwarder }
 // Servers returns the servers of the other nodes.
 func (fw *Forwarder) Servers() *Servers { return &Servers{fw} }
 
-// Nodes implements transport.Others.
+// Nodes implements transport.Others. It returns the other nodes that have clients and can be
+// expected to answer.
 func (s *Servers) Nodes() (ids []string) {
 	silent := &s.fw.unresponsive
 	silent.mu.Lock()

@@ -32,7 +32,8 @@ const (
 	forgottenAfter = 4 * retryLimit
 )
 
-// endOrphans is owned by the node. It stops with the node, or when no forwarded wait is left.
+// endOrphans is the primary's goroutine that asks the nodes about their waits. It stops with the
+// node, or when no forwarded wait is left.
 func (f *Group) endOrphans() {
 	for {
 		select {
@@ -67,7 +68,8 @@ func (f *Group) endListed(node string, numbers []byte) {
 	}
 }
 
-// waitsByNode returns the encoded numbers of each node's waits. If there are none, endOrphans must stop.
+// waitsByNode returns the encoded numbers of each node's waits. If there are none, endOrphans must
+// stop: guarded is then cleared, so that the next wait starts it again.
 func (s *serving) waitsByNode() map[string][]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +81,8 @@ func (s *serving) waitsByNode() map[string][]byte {
 	return numbers
 }
 
-// serveOrphans implements SvcOrphans.
+// serveOrphans implements SvcOrphans on the client's node. For each listed wait that it knows, it
+// restarts the time that counts toward forgottenAfter.
 func (f *Group) serveOrphans(_ context.Context, _ string, numbers []byte) (orphans []byte, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -11,9 +11,11 @@ import (
 // A cross-shard transaction must not run twice, so the shard that runs it (the coordinating shard)
 // remembers its ID until a deadline, and rejects it by its age afterwards.
 //
-// A transaction's deadline is measured in ticks of its coordinating shard's logical clock, which
-// are about a second apart (fsm/lending_coordinator.go). The transaction needs a reading from before its
-// first lock. An older reading only brings the deadline forward, so this file caches one per shard.
+// The deadline is measured in ticks of the coordinating shard's logical clock, which are about a
+// second apart, so that a wrong wall clock cannot affect it (fsm/lending_coordinator.go). A
+// transaction reads that clock before it locks its first key, and its deadline is a fixed number of
+// ticks later. An older reading only brings the deadline forward, so this file caches one per
+// shard.
 //
 // Only a primary with a majority answers. This avoids locking keys for a coordinating shard that
 // could not run the transaction.

@@ -33,7 +33,10 @@ func NewAddresses(n core.MapWriter) Addresses {
 // node reports the change and the slot map is updated. At lower levels, the map keeps the address
 // with which the node joined.
 
-// AddressLoop keeps the address book and this node's address in the slot map up to date.
+// AddressLoop keeps the address book and this node's address in the slot map up to date, until the
+// node stops. Each iteration runs a discovery round (search.look in address_discovery.go), which
+// asks candidate addresses which node is there. That finds members that have moved, and this node's
+// own entry in the initial node list.
 func (ad *Addresses) AddressLoop() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -42,6 +45,8 @@ func (ad *Addresses) AddressLoop() {
 		rarely := s.look(ctx)
 		ad.rename(s)
 		ad.reportAddress(ctx, s)
+		// The round has returned the delay until the next. Pace shortens that to at most a second
+		// while nodes, leaders or the slot map are changing.
 		next, changed := ad.n.Pace.Next(min(rarely, time.Second), rarely)
 		select {
 		case <-ad.n.Stop:
@@ -65,7 +70,7 @@ func (ad *Addresses) Renamed() {
 // used once a member is on another machine, which could not reach it.
 func (ad *Addresses) rename(s *search) {
 	as := ad.n.Options.Self
-	other := s.elsewhere()
+	other := s.elsewhere() // The address of a member on another machine, or "".
 	switch {
 	case s.entry != (core.Address{}) && (other == "" || !isLoopback(s.entry.Host)):
 		as = s.entry
@@ -88,6 +93,7 @@ func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
 		return
 	}
 	if rules.OrFirst(m.Level).Has(rules.NodeAddresses) {
+		// Take the node's status and role from the map, so that only its addresses are compared.
 		self.Keep(known)
 		if self.Replica, self.Witness, self.Serves = known.Replica, known.Witness, known.Serves; self != *known {
 			ad.n.TryPropose(ctx, slots.Change{Address: &self})

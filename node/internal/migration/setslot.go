@@ -154,7 +154,8 @@ func (a *assigning) nextOf(slot int) string {
 	return a.wanted[slot] + a.now[slot]
 }
 
-// lastAdded returns the time of the last ADDSLOTS reply.
+// lastAdded returns the time of the last ADDSLOTS reply. AddSlots uses it to recognize a rapid
+// sequence of single slots, which it passes to SetSlot so that they are batched too.
 func (a *assigning) lastAdded() time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -357,6 +358,8 @@ func (s *Slots) give(ctx context.Context, from, to uint32, id string, its []slot
 			}
 		}
 	}
+	// The shard's leader hands over the empty slots at once, and returns those whose keys must
+	// migrate.
 	var keyed []slots.Range
 	if err := s.leaders.CallLeader(request, from, core.SvcGive, GiveRequest{Group: from, To: to, Slots: its}, &keyed); err != nil || keyed == nil {
 		return err
