@@ -21,6 +21,9 @@ import (
 // metadata database (keyspace.Aside), has its deadline and its fencing token. The token rises with
 // each acquisition, so that FENCE can reject an earlier holder. Keys that were written with FENCE
 // ATTACH are deleted with the lease. lease.go explains the design.
+//
+// A client that waits for a lease can repeat its ACQUIRE with RESUME before the wait times out, and
+// keeps its place in the queue (wait_resume.go).
 
 const (
 	leaseRelease = "0.7.0"
@@ -167,8 +170,10 @@ func acquireLease(c *frame) {
 	c.Int(mark.Token)
 }
 
-// nextToken returns a token above all earlier ones of a slot. It is at least ten times the log's
-// time, so that tokens normally keep rising even after a restore has lost the last one.
+// nextToken returns a token above all earlier ones of a slot. The leases of a hash slot share one
+// counter, the "last token", which is a hidden key that outlives them. A token is at least ten
+// times the log's time, so that tokens normally keep rising even after a restore has lost the last
+// one.
 func (l Leases) nextToken(slot uint16) int64 { return l.takeToken(slot, l.m.now) }
 
 const tokensPerMillisecond = 10
@@ -201,7 +206,9 @@ func (l Leases) lastToken(slot uint16) (token int64) {
 	return token
 }
 
-// Occupied reports whether a slot holds anything but the last tokens of its leases and the catalog.
+// Occupied reports whether a slot holds anything but the last tokens of its leases and the catalog
+// of search indexes and change captures. A request to unassign only empty slots uses it: those two
+// hidden records do not make a slot count as having keys.
 func (tr *Transfer) Occupied(slot uint16) bool {
 	ks := tr.m.ks
 	if ks.HeldInSlot(slot) == 0 {
@@ -255,6 +262,8 @@ func releaseLease(c *frame) {
 	}
 }
 
+// releasedKey names the key that LEASE RELEASE deletes, so that the first client that waits for the
+// lease can be served in the same log entry (wait_ahead.go).
 func releasedKey(args [][]byte) call.Added { return call.Added{Frees: args[2:3]} }
 
 func leaseMarkOf(db int, args [][]byte) []byte { return markName(db, args[2]) }
@@ -276,6 +285,7 @@ func leaseInfo(c *frame) {
 	c.Bulk(e.Str(nil))
 	field("token", mark.Token)
 	field("ttl", mark.TTL)
+	// Leases.summary has turned Deadline into the remaining time.
 	field("left", mark.Deadline)
 	field("attached", mark.Keys)
 }
@@ -295,6 +305,8 @@ func leaseHelp(c *ReadCall) {
 	}
 }
 
+// servedKeys returns the number of leases and attached keys over which this shard has authority.
+// SWAPDB is refused while there are any.
 func (l Leases) servedKeys() (n int) {
 	for r := range l.index.All() {
 		if l.decides(r.Key) {

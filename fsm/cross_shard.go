@@ -25,7 +25,7 @@ import (
 // The alternative was to log only that the key exists. EXPIRE could then do without the value too,
 // but every command would have to handle keys without values, and the log would need a new format.
 
-// Across identifies a cross-shard transaction.
+// Across identifies a cross-shard transaction, which times out a fixed number of ticks after Tick.
 type Across struct {
 	ID   string // 32 random hexadecimal digits, never reused.
 	Node string // The ID of the node that drives the protocol.
@@ -36,9 +36,10 @@ type Across struct {
 	Client int64
 	Held   uint64
 
-	// WaitersBefore is not logged either. It is zero unless the transaction contains a Pipeline of
-	// one client's scripts. That stops once it changes an "awaited" key: one on which a client
-	// blocked before this index in the receiving shard's log.
+	// WaitersBefore is not logged either. It is zero unless the transaction contains a Pipeline:
+	// consecutive scripts of one client that commit in one entry. A blocked client must be served
+	// before the next script runs, so a Pipeline stops once it changes an "awaited" key: one on
+	// which a client blocked before this index in the receiving shard's log.
 	WaitersBefore uint64
 }
 
@@ -55,13 +56,16 @@ type NeededKey struct {
 	// Touches means that the use counts as an access for LRU and LFU eviction.
 	Touches bool
 
-	// Counted keeps KeyLoans.Look from counting a hit or a miss. Releases before 0.8.0 ignore it.
+	// A shard normally counts a keyspace hit or miss when it sends a key for a cross-shard read
+	// (KeyLoans.Look). Counted prevents that if the access is counted elsewhere, for example by an
+	// earlier attempt. Releases before 0.8.0 ignore it.
 	Counted bool
 
-	// MayStay means that the key's shard could keep the value, and run all commands that use it
-	// after the commit. Tied means that one of them has several keys, which must then all stay or
-	// all be transferred. Extents, if set, bounds the elements that the commands can reach, so that
-	// a part of the value (an "excerpt") suffices. See Plan.
+	// These fields avoid transferring large values. MayStay means that the key's shard could keep
+	// the value, and run all commands that use it after the commit. Tied means that one of them has
+	// several keys, which must then all stay or all be transferred. Extents, if set, bounds the
+	// elements that the commands can reach, so that a part of the value (an "excerpt") suffices.
+	// See Plan.
 	MayStay, Tied bool
 	Extents       []Extent
 
@@ -110,9 +114,10 @@ type Borrowed struct {
 	slots     []uint16 // The slots of the coordinating shard's own keys. They are logged.
 	loanSlots *SlotSet // Caches transferredSlots.
 
-	// These are set in a batch of several clients' transactions (see Together). joiners counts the
-	// operations after the first, which share its keys. to and client identify the operation's
-	// client.
+	// Transactions of several clients that need the same keys can share their locks and one entry,
+	// as the operations of one batch (see Together). These fields are set in such a batch. joiners
+	// counts the operations after the first, which share its keys. to and client identify the
+	// operation's client.
 	joiners int
 	first   *Borrowed // That of the first operation, or nil in the first itself.
 	to      *resp.Writer
@@ -161,7 +166,8 @@ func (m *Machine) dumpKey(db int, key []byte) HeldKey {
 }
 
 // dumpForTx is like dumpKey, but returns only what a transaction gets: the value, a stand-in, an
-// excerpt or nothing.
+// excerpt or nothing. For the hidden record of a lease (a lock with a TTL), it returns a summary
+// that does not depend on this shard's clock.
 func (m *Machine) dumpForTx(k *NeededKey, o Offer) HeldKey {
 	h := HeldKey{DB: k.DB, Key: k.Key}
 	if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil && o.sends != sendsNothing {

@@ -87,6 +87,11 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 }
 
 // dryRun is the state of a machine that fetches keys on demand.
+//
+// The script may flush or swap databases before it first uses a key. origins therefore tracks which
+// of the server's databases each private one now stands for, and a key is fetched from there, or
+// not at all after a flush. existed lets DBSIZE avoid counting a key both here and in its shard.
+// swapped lists the exchanged databases, in each of which the real run must lock its keys.
 type dryRun struct {
 	source  DataSource
 	existed map[int]int // The number of fetched keys that existed, by database.

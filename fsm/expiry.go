@@ -13,10 +13,11 @@ import (
 // fields that no command touches. Reads change nothing. They see a hash through call.LiveHash,
 // which skips expired fields.
 //
-// Commands from a followed server, another region or a slot migration are an exception, because
-// their sender decides what has expired (callHost.KeepsExpired).
+// Commands from a server that this one replicates (REPLICAOF), another region or a slot migration
+// are an exception, because their sender decides what has expired (callHost.KeepsExpired).
 //
-// The feed collects the deletions as commands for Redis replicas and append-only files.
+// The command feed (Machine.feed), if there is one, collects the deletions as commands for Redis
+// replicas and append-only files.
 
 // expireFields deletes up to most expired fields of a hash, and the key if no field remains. It
 // returns the number of deleted fields.
@@ -102,6 +103,8 @@ func (m *Machine) expireDue(budget int) {
 		if !ok || at > m.now {
 			return
 		}
+		// A hash that a cross-shard transaction has locked may have to keep its fields until it is
+		// unlocked.
 		if foreign(slot) || m.Captures().defersFieldExpiry(db, key) {
 			m.ks.ParkTimed()
 			continue
@@ -122,6 +125,8 @@ func (m *Machine) expireDue(budget int) {
 
 // expire deletes a key that has expired.
 func (m *Machine) expire(db int, slot uint16, key []byte) {
+	// If several regions write, replicate this as an expiry instead of an ordinary deletion,
+	// because another region may have renewed the key.
 	if m.region.state.Merges() {
 		Region{m}.recordExpiry(db, key)
 		defer Region{m}.suppressMutations()()

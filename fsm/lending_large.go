@@ -18,20 +18,23 @@ import (
 // the new ones in a write-back. Applying a large value in one log entry would stall the receiver.
 //
 // This file transfers large values between a participant and the coordinating shard in parts, as
-// slot migration does (migration_large_values.go). Each part has its own log entry, with a RESTORE after
+// slot migration does (migration_large_values.go). Each part has its own log entry. It holds the
+// following operation, and then a RESTORE that carries the key and the part:
 //
 //	#grow <id> <tick> <group> <number> <part> <room>
 //
-// At the coordinating shard, <group> is the participant. In a write-back, it is 0. <number> is the
-// lock number, and <room> the result of seedSize. Parts are numbered, because two senders may
-// deliver the same write-back concurrently.
+// <id> and <tick> identify the transaction (see Across). At the coordinating shard, <group> is the
+// participant. In a write-back, it is 0. <number> identifies the participant's locks (Loan.Number),
+// and <room> is the result of seedSize. Parts are numbered, because two senders may deliver the
+// same write-back concurrently.
 //
 // The receiver assembles the parts into a staged value outside the keyspace, so it holds the value
 // only once. The entry that commits the transaction or applies the write-back has an empty payload
 // as a placeholder. Staged values are dropped if their transaction can no longer run.
 //
 // Snapshots store these values after all keys, in the pseudo-database loansDB. Putting them into
-// the field of lending_snapshot.go would copy them in memory while the shard is blocked.
+// the auxiliary field that has the other transaction state (lending_snapshot.go) would copy them in
+// memory while the shard is blocked.
 
 var growCommand = &Command{Write: replyOK, Level: rules.LendsInParts, Spec: command.Spec{Name: "#GROW", Arity: 7}}
 
@@ -102,8 +105,8 @@ func (l *KeyLoans) payloadOf(v *keyspace.Value) []byte {
 	return rdb.AppendWholeDump(nil, v)
 }
 
-// give stores the value of e, which may be nil, in h. A large value is moved instead
-// of serialized, so the caller must delete the entry.
+// give stores the new value of a transferred key in h, for the write-back. e is nil if the key is
+// missing. A large value is moved instead of serialized, so the caller must delete the entry.
 func (l *KeyLoans) give(h *HeldKey, slot uint16, e *keyspace.Entry) {
 	switch {
 	case e == nil:
@@ -230,6 +233,7 @@ func (l *KeyLoans) grow(tx []Op) bool {
 		return false
 	}
 	known.parts++
+	// Add the part's checksum to the digest by which replicas are compared.
 	l.m.mix(part[len(part)-8:])
 	return true
 }

@@ -14,9 +14,9 @@ import "container/list"
 // The alternative was an operation with which every replica serves the waiters that the entry
 // lists. That needs no prediction, but a new entry format and a second path for blocking commands.
 
-// ClaimAhead claims the waiters that op will serve, and returns their batches, which must directly
-// follow op in the entry. It returns false if they cannot be predicted or exceed limit. The entry
-// must then end after op.
+// ClaimAhead claims the waiters that op will serve, which marks them as being served so that they
+// are not chosen twice. It returns their batches, which must directly follow op in the entry. It
+// returns false if they cannot be predicted or exceed limit. The entry must then end after op.
 //
 // The proposer must call it, in order, for each write with Command.Adds to a key that has waiters.
 // The read lock suffices.
@@ -36,16 +36,20 @@ func (wt *WaitingClients) ClaimAhead(op *Op, now int64, limit int) (units []*Uni
 	if queue == nil {
 		return nil, true
 	}
+	// A key also counts as missing if waiters earlier in this entry take all of its elements.
 	if !s.emptied[k] && wt.valueAt(k, now) != nil {
 		return nil, false
 	}
 	first := queue.Front()
+	// Continue after the waiters that an earlier push of this entry serves.
 	if last := s.ahead[k]; last != nil {
 		first = last.Next()
 	}
 	var served []*list.Element
 	for el := first; el != nil && len(served) < added.Count; el = el.Next() {
 		switch w := el.Value.(*Waiter); {
+		// The result is not predictable if the wait can end with an error (Gone), or the command
+		// runs elsewhere (turn; see wait_remote.go).
 		case w.wait.Gone != nil, w.turn != nil:
 			return nil, false
 		case w.state != stateWaiting || w.wait.Kind != added.Kind:

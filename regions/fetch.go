@@ -25,6 +25,11 @@ import (
 // of a slot are no longer retained, it copies the whole slot between two requests for deltas. After
 // any error or change, in either region, it starts again with the comparison.
 //
+// A delta that cannot be applied yet, for example because the rest of its transaction comes from
+// another shard, waits in the fetcher's reorder buffer, from which release applies it later. The
+// fetcher also publishes its progress: how far it has applied each source's log, and up to what
+// time it has all writes. REGIONS shows the lag from that, and REGIONS AWAIT waits for it.
+//
 // While the primary region is unreachable or not yet active, the shard fetches from the other
 // regions in the same way, because they may have received more. For active-active replication, see
 // fetch_merge.go.
@@ -32,8 +37,9 @@ import (
 // fetchTasks adds a task for each shard of which this node is the primary. The task commits the
 // current membership to the shard if the shard is behind, and otherwise runs a fetcher if needed.
 // The only writing region needs no fetchers, and neither does a removed one. If several regions
-// write (Merges), a shard does not fetch until the startup check has finished, or while this region
-// is known to have lost writes and has no new incarnation yet (Restored).
+// write (Merges), a shard does not fetch until the node has checked at startup that its files are
+// not outdated (Asleep), or while this region is known to have lost writes and has no new
+// incarnation yet (Restored).
 func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 	if s == nil {
 		return
@@ -45,6 +51,8 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 	}
 	for _, g := range r.opt.Server.Replicas() {
 		if s.hasRegions() {
+			// Discard the time up to which the shard has all writes if it lies in the future,
+			// because it then came from a wrong clock.
 			g.View(func(m *fsm.Machine) { fsm.RegionOf(m).DoubtComplete(latestComplete()) })
 		}
 		switch t, at := (task{g: g, term: g.Serving(), epoch: s.epoch()}), g.Region.Now().At(); {
@@ -158,6 +166,7 @@ func (f *fetcher) eachVector(slots *pieces.Slots, visit func(slot uint16, v stam
 // one. If writes is set, it follows m until an error occurs. Otherwise it returns once it has
 // caught up.
 func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error {
+	// With several writing regions, a slot that has no version vector here is copied in full.
 	var missing pieces.Slots
 	ask := f.links.at(m, f.state.Seeds)
 	compare := func(left *pieces.Slots) *pieces.Question {
@@ -237,6 +246,16 @@ var (
 // would fall behind while large slots are copied, lose its deltas, and start again.
 const drainRounds = 16
 
+// run fetches deltas, and copies the slots in needsCopy in between. Unless s.writes is set, it
+// returns once it has caught up and its buffered deltas are applied.
+//
+// A stream normally reports its progress when it has caught up, but frequent slot migrations may
+// always restart it before then. The node therefore remembers where the source's log ended at
+// various times (ends), and a new stream reports the time for its starting index once (told).
+//
+// The reorder buffer counts rounds, to know when a missing part of a transaction can no longer
+// arrive. A stream finishes a round when it has fetched all writes that the source had begun before
+// the round started.
 func (s *stream) run(ctx context.Context) error {
 	log, start, told := logName{s.state.standing.View, s.since, s.from.Life}, s.after, !s.writes
 	drained := 0
@@ -284,6 +303,7 @@ func (s *stream) run(ctx context.Context) error {
 			return nil
 		}
 		if s.state.Merges {
+			// Also get the source's copies of writes whose own region sends no deltas here.
 			if err := s.checkIndirect(ctx); err != nil {
 				return err
 			}
@@ -322,6 +342,8 @@ func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answ
 	return a, nil
 }
 
+// arrival starts a transaction that applies fetched data in one log entry. It also logs the time up
+// to which the shard has all writes, so that the other replicas know it.
 func (f *fetcher) arrival() *fsm.Arrival {
 	return fsm.NewArrival(f.state.epoch(), f.progress.complete(), f.progress.since)
 }

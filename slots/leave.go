@@ -147,6 +147,8 @@ func (m *Map) leave(l *Leave) (*Map, error) {
 			successor = g.Preferred
 		}
 	}
+	// The successor becomes a master, and takes over the replicas of the leaving node. Without a
+	// successor, they become masters.
 	for id, other := range next.Nodes {
 		if id == successor {
 			other.Of = ""
@@ -154,6 +156,8 @@ func (m *Map) leave(l *Leave) (*Map, error) {
 			other.Of = successor
 		}
 	}
+	// A node that replaces a replica node follows the same master, unless it is itself the
+	// preferred primary of a shard.
 	if l.By != "" && n.Of != "" && n.Of != l.By && next.HomeOf(l.By) == nil {
 		next.Nodes[l.By].Of = n.Of
 	}
@@ -256,7 +260,8 @@ func (m *Map) Holds(node string) uint32 {
 	return 0
 }
 
-// rememberedGone limits the length of Map.Gone.
+// rememberedGone limits the length of Map.Gone, which lists the IDs of removed nodes so that they
+// cannot join again.
 const rememberedGone = 256
 
 // remove completes a drain. It deletes the node, or marks it as drained if it stays in the cluster.

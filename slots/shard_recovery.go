@@ -13,7 +13,9 @@ import (
 // which still has a majority, recreates the shard with a single member that takes over the
 // survivor's data. Normal placement then adds replicas.
 //
-// The lost replicas may return and elect a leader among themselves. Two rules fence them off:
+// The lost replicas may return and elect a leader among themselves. Each replica that a node has of
+// a shard is a numbered incarnation ("life") with its own Raft ID. Two rules fence the lost ones
+// off:
 //
 //   - All earlier incarnations are removed, including the survivor's. Their messages cannot reach
 //     the new replicas (incarnation.go), and they are deleted.
@@ -106,7 +108,8 @@ func (m *Map) replacePreferred(g *Group) {
 }
 
 // dropLost deletes a shard that has no replica left. Its slots go to another shard of its preferred
-// primary, or of a successor if that node is unavailable. That shard is created if necessary.
+// primary, or of a successor if that node is unavailable. That shard is created if necessary. From
+// rules.PromotesSuccessor on, its node also becomes a master.
 func (m *Map) dropLost(g *Group, level rules.Level) (*Map, error) {
 	next := m.Clone()
 	next.Epoch++

@@ -22,7 +22,13 @@ import (
 // one entry. A write-back then stores the results and unlocks the keys. This type has both roles. A
 // lock is identified by its number, which is the index of the entry that took it. Transactions must
 // also pass the gate, which is closed during a slot handover and while one operation has locked all
-// keys (gate.go).
+// keys (gate.go). That operation's own transactions name its lock in Held, and may pass.
+//
+// The coordinating shard records each transaction that it has committed or aborted, so that none
+// runs twice or after an abort. It drops the record when the transaction has timed out, by a
+// logical clock that its primary advances through the log ("ticks"). It also keeps each write-back
+// (a Debt) until the participant has it. With Debts, Loans and Outcome, the primaries can thus
+// complete a transaction whose node has failed (node/lending/recover.go).
 //
 // Requests that need locked keys wait in participant_queue.go. An operation that releases a lock
 // always enters the log, because its waiters could otherwise keep it out. Group embeds this type.
@@ -78,7 +84,8 @@ type mark struct {
 }
 
 // maxTransferBytes limits the small values that a shard transfers for one transaction, because they
-// must fit into one entry of the coordinating shard.
+// must fit into one entry of the coordinating shard. A value that is not small is transferred in
+// parts, each with an entry of its own (fsm/lending_large.go).
 const maxTransferBytes = 64 << 20
 
 // maxTransferMemory limits their size in memory, which may exceed their encoded size.
@@ -97,7 +104,8 @@ func (l *Participant) Lend(ctx context.Context, tx fsm.Across, keys []fsm.Needed
 
 // LendNow is like Lend for a transaction that asks several shards at once. It returns ErrLent
 // instead of waiting for another node's transaction. If the values take more than most bytes of
-// memory, it locks nothing and returns their size, because the transaction should run here.
+// memory, it locks nothing and returns their size, because the transaction should then restart with
+// this shard as the coordinating one, which avoids transferring them.
 func (l *Participant) LendNow(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, most int) (lent fsm.Loan, large Large, err error) {
 	return l.lend(tx, keys, watch, most, &queuePosition{ctx: ctx, locks: true, node: tx.Node, now: true})
 }
@@ -153,6 +161,8 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	}
 	ok, writes := false, l.primary.WriteRefusal()
 	l.state.View(func(m *fsm.Machine) {
+		// The write-back may carry commands for this shard, which it cannot refuse after the
+		// commit. It therefore reports now what it would refuse.
 		refusals := func() fsm.Refusals {
 			return fsm.Refusals{Writes: writes, Memory: m.OutOfMemory() || headroom.Low(0), Room: m.Reservable(reservableMemory())}
 		}
@@ -168,7 +178,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 		}
 	}
 	switch {
-	case !ok: // an earlier operation sealed the slot
+	case !ok: // an earlier operation has closed the slot for a migration
 		return lent, large, ErrUnserved
 	case size > maxTransferBytes:
 		return fsm.Loan{}, large, cmp.Or(l.TakeBack(tx.ID, 0, nil), ErrTooLarge)
@@ -176,7 +186,9 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	return lent, large, nil
 }
 
-// Large gives the memory used by the values of some keys, and the index of the largest.
+// Large gives the memory used by the values of some keys, and the index of the largest. A value
+// "stays" if this shard sends only some of its elements, or none and runs the commands on it
+// itself.
 type Large struct {
 	Bytes, Key int
 	small      int // bytes of the values that are not transferred in parts
@@ -370,6 +382,9 @@ func (l *Participant) Ticks() (ticks uint64, err error) {
 
 // Outcome returns a transaction's pending write-back for one participant: the number of the lock
 // with which it ran, and the changed keys. Number 0 means that there is none, and never will be.
+//
+// A participant asks for it when a lock has lasted too long. If the transaction is still undecided,
+// Outcome aborts it in the log, so that the participant can safely unlock its keys.
 func (l *Participant) Outcome(tx fsm.Across, lender uint32) (number uint64, changed []fsm.HeldKey, err error) {
 	if err := l.primary.Confirm(); err != nil {
 		return 0, nil, err
@@ -426,7 +441,8 @@ type Debt struct {
 	Age time.Duration
 }
 
-// OpenLoan is a key lock, with its age in this process.
+// OpenLoan is a key lock, with its age in this process. The age tells recovery when to ask for the
+// transaction's Outcome.
 type OpenLoan struct {
 	fsm.OpenLoan
 	Age time.Duration

@@ -36,7 +36,9 @@ func (e *allGroups) discover(step fsm.Op, budget int64) ([]fsm.NeededKey, error)
 	return found.keys, nil
 }
 
-// discovery is what a dry run has used.
+// discovery is what a dry run has used. An operation that locks all keys uses more than the list of
+// keys (locked.go): its real run is given the recorded answers, and it locks its keys in each of
+// the swapped databases.
 type discovery struct {
 	keys []fsm.NeededKey
 	seen []fsm.Op // The shards' answers to its calls of KEYS, SCAN, DBSIZE and RANDOMKEY.

@@ -19,8 +19,9 @@ import (
 // This file also runs scripts that flush all shards, while the cluster's feature level is below
 // rules.AllKeysLock. From that level on, locked.go runs them.
 
-// learn remembers the keys that a script has requested, for later calls. Cluster mode has no use
-// for them, because a call whose declared keys are in one shard bypasses Shards there.
+// learn remembers the undeclared keys that a script turned out to need, so that later calls can
+// lock them in advance (scripts_patterns.go). Cluster mode has no use for them, because a call
+// whose declared keys are in one shard bypasses Shards there.
 func (s *Shards) learn(op *fsm.Op, keys []fsm.NeededKey) {
 	if !s.fw.opt.Cluster {
 		s.patterns.learn(op, keys)
@@ -73,7 +74,8 @@ func (e *allGroups) shareScripts(digests [][]byte) (known bool, err error) {
 	return known, err
 }
 
-// withTargets adds the shards that a migration is about to give their first slots.
+// withTargets adds the shards that a migration is about to give their first slots. Otherwise,
+// EVALSHA could fail with NOSCRIPT if its key moved there after the script was copied.
 func (e *allGroups) withTargets(groups []*Group) []*Group {
 	if e.hold != nil || e.s.fw.opt.Cluster {
 		return groups

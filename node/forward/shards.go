@@ -16,10 +16,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Shards presents all shards of a server in plain mode to sessions as one transport.Group. It
-// routes each operation by its keys and joins the replies in order.
+// Shards presents all shards of a server in plain (non-cluster) mode to sessions as one
+// transport.Group. It routes each operation by its keys and joins the replies in order. An
+// operation that a shard "skips" has not run, and is routed again.
 //
-// A pipeline is split into segments that run one after another; see segments.go.
+// To keep the order of a client's commands, its pipeline is split into segments: runs of
+// consecutive operations, each of which starts when the previous one is complete (segments.go).
+// Within a segment, the shards run their portions in parallel.
 type Shards struct {
 	fw        *Forwarder
 	watches   watchParts
@@ -60,12 +63,14 @@ func (s *Shards) DoStale(u *fsm.Unit) error {
 	})
 }
 
-// run runs a batch or a prefix of it. In the latter case, Unit.Ran is the length of the prefix.
+// run runs the first segment of a batch, and calls do to run operations at one shard. If operations
+// are left, Unit.Ran is the number that have run, and the caller must submit the rest.
 func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	if s.fw.n.Map().Cluster == "" && s.awaitFirstMap(u) != nil {
 		return store.ErrLoading
 	}
-	// Even if the client discards its replies, commands for all shards need those of their parts.
+	// The reply to a command for all shards, such as DBSIZE, is built from those of the shards, so
+	// they are needed even if the client discards its replies.
 	if unread := u.Reply; unread.Discard {
 		u.Reply = unread.Derive()
 		defer func() { u.Reply = unread }()
@@ -73,7 +78,7 @@ func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	return s.runSegment(u, do)
 }
 
-// once runs a batch of one operation. Its result indicates whether it needs a retry.
+// once runs a batch of one operation. The operation's Result indicates whether it needs a retry.
 func (s *Shards) once(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	m := s.fw.n.Map()
 	if !m.Sharded() {
@@ -96,12 +101,21 @@ func (s *Shards) unsharded(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error 
 }
 
 // onceAt makes one attempt to run a segment. shards holds the groupNumber of each operation.
+//
+// An operation that needs several shards is a segment of its own. It goes to all shards if it
+// concerns all keys, and is split by shard if it consists of independent parts, as TS.MADD does
+// (isDivisible). Otherwise it runs as a cross-shard transaction.
 func (s *Shards) onceAt(u *fsm.Unit, shards []uint32, do func(*Group, *fsm.Unit) error) error {
+	// ONCE stores a command's effect and reply in one log entry, so it cannot wrap a command for
+	// all shards.
 	if s.refuseWrapped(u, shards[0]) {
 		return nil
 	}
 	writes := u.Writes()
 	if writes {
+		// When a Sentinel announces a new primary, its clients resend their unanswered writes
+		// there. The former primary delays writes until that news has spread, so that they do not
+		// run twice.
 		if _, err := s.fw.awaitAnnouncement(u); err != nil {
 			return err
 		}
@@ -195,6 +209,8 @@ func (s *Shards) divide(u *fsm.Unit, shards []uint32, writes bool, do func(*Grou
 			p.unit.Ops[j] = u.Ops[step]
 		}
 		p.unit.Reply = portionReply(u.Reply)
+		// Room and Measure limit the size of the replies. A shard then stops early (Unit.Ran), or
+		// only counts the bytes that do not fit (Unit.Missing), and the reads run again.
 		if !writes { // Only reads can be discarded and repeated.
 			p.unit.Room, p.unit.Measure = u.Room, u.Measure
 		}

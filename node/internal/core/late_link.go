@@ -13,9 +13,10 @@ import (
 )
 
 // LateLink is the Raft transport of a shard on a standalone node. It is unconnected until Bind is
-// called, and exists because hashicorp/raft cannot replace its transport. The library cannot change
-// the leader lease either, so the shard uses cluster timeouts from the start and relies on
-// CampaignIfSoleVoter for a fast first election.
+// called, when a second node is about to join. It lets the shard keep serving at that point,
+// although hashicorp/raft cannot replace its transport. The library cannot change the leader lease
+// either, so the shard uses cluster timeouts from the start and relies on CampaignIfSoleVoter for a
+// fast first election.
 type LateLink struct {
 	requests chan raft.RPC
 	// This and the next two fields are set before Bind can be called.
@@ -73,8 +74,8 @@ func (l *LateLink) AskStatus(id raft.ServerID, addr raft.ServerAddress, limit ti
 	answer(store.Status{}, store.ErrNoQuorum)
 }
 
-// Own delegates to peer.GroupTransport. A standalone node does not need it, because it has no peer
-// that could fall silent.
+// Own passes a request to the local Raft instance as if a peer had sent it, for example to start an
+// election. A standalone node does not need it, because it has no peer that could fall silent.
 func (l *LateLink) Own(request any) (raft.RPCResponse, error) {
 	if to := l.to.Load(); to != nil {
 		return to.Own(request)
@@ -82,7 +83,7 @@ func (l *LateLink) Own(request any) (raft.RPCResponse, error) {
 	return raft.RPCResponse{}, errAlone
 }
 
-// Offer delegates to peer.GroupTransport.
+// Offer is like Own, but does not wait, and may drop the request.
 func (l *LateLink) Offer(request any) {
 	if to := l.to.Load(); to != nil {
 		to.Offer(request)

@@ -101,6 +101,8 @@ func (r *Replication) hasShards() bool {
 	return r.n.Map().Sharded()
 }
 
+// leaveOthers closes the replicas, which FinishAlone requires, and restarts the node in its new
+// cluster.
 func (r *Replication) leaveOthers() error {
 	done, err := r.host.Halt()
 	if err != nil {
@@ -127,6 +129,7 @@ func (r *Replication) FinishAlone() error {
 	if err != nil {
 		return err
 	}
+	// NoteLoss makes the shard tell the readers of its change streams that writes may be missing.
 	if err := errors.Join(files.NoteLoss(), files.MakeSole(r.n.ID(), id.Founding.Founded[r.n.ID()]), files.Close()); err != nil {
 		return err
 	}

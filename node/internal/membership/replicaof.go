@@ -10,15 +10,18 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Between the nodes of one server, REPLICAOF NO ONE makes a node the leader, and REPLICAOF with
+// In plain (non-cluster) mode, the nodes that share a Raft group form one server, and its leader is
+// the primary. Between these nodes, REPLICAOF NO ONE makes a node the leader, and REPLICAOF with
 // another member's address makes it a follower. Both use Raft leadership transfers, so no
 // acknowledged write is lost and there are never two primaries.
 //
 // A learner is promoted to voter first. The leader does that in its normal reconciliation
 // (Placement.ReconcileVoters) once a request has named that learner as the next leader.
 
-// Outside calls f while preventing changes of membership. If this node belongs to the given
-// cluster, it returns ErrMember instead.
+// Outside calls f while preventing changes of membership. f makes this server replicate one outside
+// it, and cluster is the cluster ID of that one, or "" if it is unknown or has none. If this node
+// has joined that cluster in the meantime, Outside returns ErrMember instead, because the two now
+// share a log and f would make the server replicate itself.
 func (r *Replication) Outside(cluster string, f func() error) error {
 	defer r.n.LockMembership()()
 	if cluster != "" && r.n.AdvertisedCluster() == cluster {
@@ -30,8 +33,9 @@ func (r *Replication) Outside(cluster string, f func() error) error {
 // ErrNoPrimary means that leadership cannot be transferred because no leader responds.
 var ErrNoPrimary = errors.New("the primary does not respond")
 
-// Lead makes this node the primary without losing acknowledged writes. After ErrNoPrimary, nothing
-// has changed.
+// Lead implements REPLICAOF NO ONE. It makes this node the primary without losing acknowledged
+// writes, and gives up once no leader has responded for the node timeout. After ErrNoPrimary,
+// nothing has changed.
 func (r *Replication) Lead(ctx context.Context) error {
 	f := r.forwarder.Group()
 	if f == nil {
@@ -39,8 +43,10 @@ func (r *Replication) Lead(ctx context.Context) error {
 	}
 	heard := time.Now()
 	for !r.leadsAll() {
-		// Check on each attempt, because a primary that has just stopped may still appear as the
-		// leader.
+		// In a pair of nodes, the replica has no vote and cannot be elected. A primary that shuts
+		// down gracefully therefore gives it all writes and permits it to take over
+		// (pair_handover.go). The replica then continues as a server of its own (goAlone). Check on
+		// each attempt, because a primary that has just stopped may still appear as the leader.
 		if r.mayTakeOver() && f.Leader() == nil {
 			if err := r.goAlone(ctx, true); !errors.Is(err, ErrNoPrimary) {
 				return err
@@ -100,7 +106,8 @@ func (r *Replication) FollowMember(ctx context.Context, id string) error {
 	return r.beReplica(ctx, true)
 }
 
-// beReplica records this node's role in the slot map. See slots.Node.
+// beReplica records this node's role in the slot map (slots.Node.Replica). As in Redis, clients may
+// not write through a node that has the replica role.
 func (r *Replication) beReplica(ctx context.Context, is bool) error {
 	for {
 		self := r.n.Map().Nodes[r.n.ID()]

@@ -28,7 +28,7 @@ type MoveProgress struct {
 	Rate  int64  `json:"rate"`            // Current bytes per second.
 	Tries int64  `json:"tries"`           // Failed attempts.
 	Error string `json:"error,omitempty"` // The error of the last failed attempt.
-	// Longest time that clients were blocked by a handover, in milliseconds.
+	// Longest time that clients were blocked while a step's slots changed owner, in milliseconds.
 	Held int64 `json:"held"`
 }
 
@@ -99,7 +99,8 @@ func (p *moveProgress) sent(shard uint32, bytes int) {
 	p.running[shard] += int64(bytes)
 }
 
-// part records the end of a step.
+// part records the end of a step. Its bytes no longer count as Sent, because its slots have either
+// moved or must be sent again.
 func (p *moveProgress) part(s *migrationStep, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -21,7 +21,8 @@ import (
 // set of slots to another shard (step.go). The source asks the target to prepare (take), sends it
 // the keys in chunks (into), and finally tells it to serve the slots (own). A ticket identifies the
 // attempt, so that the target can refuse the chunks of an earlier one. A node can also ask the
-// source to give up slots without copying keys (give).
+// source to give up slots without copying keys (give), for example to unassign them or because they
+// are empty.
 
 type takeRequest struct {
 	Group  uint32        `json:"group"`
@@ -58,6 +59,8 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
+	// The migration that the ticket names must still be running. The ticket for a transfer of empty
+	// slots names none (noMove).
 	if move := fsm.MoveOf(r.Ticket); move != noMove {
 		var mv *slots.Move // This node may learn of the migration later than the sender.
 		hears, cancel := context.WithTimeout(ctx, core.RedirectWait)
@@ -66,7 +69,8 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 			return nil, errMoveEnded
 		}
 	}
-	// The shard may have just given up the same slots.
+	// The shard may have just given up the same slots, so first bring the slots that it serves into
+	// line with the map.
 	if err := mvs.settleSlots(ctx, g, r.Group); err != nil {
 		return nil, err
 	}
@@ -140,7 +144,8 @@ const (
 	intoTicket = 21 // Offset of the ticket, which follows its length.
 )
 
-// serveInto implements core.SvcInto.
+// serveInto implements core.SvcInto. It first advances the target's time to that of the source, so
+// that keys that have expired there do not reappear here.
 func (mvs *Moves) serveInto(_ context.Context, _ string, req []byte) ([]byte, error) {
 	if len(req) < intoTicket || len(req) < intoTicket+int(req[intoTicket-1]) {
 		return nil, fsm.ErrOutgoing

@@ -16,14 +16,16 @@ import (
 // A leader that cannot commit in time should resign only if other nodes would do better
 // (stalled_leader.go). This file provides the comparison.
 //
-// A trial measures whether a node could commit an entry now: the node syncs a small file, and exchanges
-// large messages with enough voters. All nodes run the same trial, so their times are comparable.
-// It uses new connections, because the usual ones may be stuck or busy with a large transfer.
+// A trial measures whether a node could commit an entry now: the node syncs a small file, and
+// exchanges large messages with enough voters. The messages are large because a link with a wrong
+// MTU still passes small ones. All nodes run the same trial, so their times are comparable. A trial
+// uses new connections, because the usual ones may be stuck or busy with a large transfer.
 
 const (
 	trialBytes   = 256 << 10
 	paddingBytes = 12 << 10 // More than a jumbo frame.
-	// trialTime is the time that each part of a trial may always take.
+	// trialTime is the time that each part of a trial may take without counting as slow, however
+	// fast the other nodes are.
 	trialTime = 2 * time.Second
 	// trialTimeout limits the trial of a possible successor.
 	trialTimeout = 5 * time.Second
@@ -46,7 +48,8 @@ func trialFor(r *store.Replica) (t trial) {
 	return t
 }
 
-// without returns the trial for leading the group without the help of one node.
+// without returns the trial for leading the group without the help of one node. A possible
+// successor must pass it without the stalled leader.
 func (t trial) without(id string) trial {
 	t.Voters = slices.DeleteFunc(slices.Clone(t.Voters), func(voter string) bool { return voter == id })
 	return t
@@ -152,7 +155,7 @@ func (t trial) runAt(n *core.Core, id string) (took trialResult, passed bool) {
 	return took, false
 }
 
-// servePadding implements core.SvcPadding.
+// servePadding implements core.SvcPadding. Its response is large too, to test the way back.
 func servePadding(_ string, _, dst []byte) []byte { return append(dst, make([]byte, paddingBytes)...) }
 
 // serveTrial implements core.SvcTrial.

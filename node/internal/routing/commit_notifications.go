@@ -18,7 +18,8 @@ import (
 // A follower normally learns of a commit with the next entry. If no entry follows, the leader can
 // notify it explicitly (see store/commit_flush.go). With many lightly loaded shards, that would
 // cost as much as the writes themselves. A node therefore requests notifications only while its
-// clients read from replicas (READONLY).
+// clients read from replicas (READONLY). Notifications exist only in cluster mode. Each consists of
+// the shard's ID and the leader's log position (a store.Mark).
 
 const (
 	readersReported = 5 * time.Second     // How often a node renews its request.
@@ -51,7 +52,8 @@ func (rd *Reads) ReadsReplica(slot int) {
 	}
 }
 
-// NoteReader is called when a client reads from local replicas, or is about to.
+// NoteReader is called when a client reads from local replicas, or is about to. It asks all other
+// nodes for notifications, at most once per readersReported.
 func (rd *Reads) NoteReader() {
 	now, reported := time.Now().UnixNano(), rd.readers.reported.Load()
 	if now-reported < int64(readersReported) || !rd.n.ClusterMode() || !rd.readers.reported.CompareAndSwap(reported, now) {

@@ -15,7 +15,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Reads serves reads from followers and commands without a key.
+// Reads serves reads from followers (this file) and commands without a key (keyless_commands.go). A
+// follower first catches up with its leader, so that it can take reads off the leader without
+// returning stale data.
 type Reads struct {
 	n         *core.Core
 	leaders   *core.Leaders
@@ -61,8 +63,10 @@ func (rd *Reads) RegisterServices() {
 }
 
 // Followers serve linearizable reads by asking the leader for its read index, called a mark (see
-// store/readindex.go). The request consists of the shard's number and, from
-// rules.FollowerConfirms on, a store.View.
+// store/readindex.go), and applying the log up to it. The request consists of the shard's number
+// and, from rules.FollowerConfirms on, a store.View: a fingerprint of the term, leader and voters
+// that the follower knows. If the leader's is the same, the follower confirms the leadership with a
+// majority while it waits for the mark, which saves a round trip.
 
 const markSize = 32
 
@@ -90,7 +94,8 @@ func (rd *Reads) LeaseDuration() time.Duration {
 }
 
 // FollowerReads serves linearizable reads from the local replica of a shard that another node
-// leads. It supports no other operations.
+// leads. It supports no other operations. READONLY clients get it if replica reads are configured
+// to be linearizable.
 type FollowerReads struct {
 	replicaReads
 	n       *core.Core
@@ -160,8 +165,9 @@ func (rd *Reads) Refresh() {
 	}
 }
 
-// Recent returns the replicas of PubSub.Followed after they have caught up. A replica whose leader
-// is down or unresponsive is returned as it is.
+// Recent returns the local replicas of the shards of this node's primary, after they have caught
+// up. A node with the replica role answers commands such as SCAN and DBSIZE from them. A replica
+// whose leader is down or unresponsive is returned as it is.
 func (rd *Reads) Recent() []*store.Group {
 	all := rd.shard.Followed()
 	var wait sync.WaitGroup
@@ -230,6 +236,8 @@ func (f *FollowerReads) Unwatch(*fsm.Watch) {}
 func (f *FollowerReads) Acked(uint64) int { return 0 }
 
 // ReadHere runs a linearizable read on the local replica of a shard, and reports whether it could.
+// In plain (non-cluster) mode, a node tries it before forwarding a read to the leader. Unlike
+// FollowerReads.Do, it therefore gives up quickly if the replica lags.
 func (rd *Reads) ReadHere(group uint32, u *fsm.Unit) bool {
 	g := rd.n.Groups()[group]
 	if g == nil || g.Lag() > store.MaxLocalLag {
