@@ -72,7 +72,8 @@ func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
 }
 
 // scriptPrice returns the most that a script pays for a command from its memory budget. That is
-// Command.Needs, even if Command.Allocates has a closer estimate.
+// Command.Needs, even if Command.Allocates has a closer estimate. That estimate may be higher, and
+// a script which an earlier release ran must stay within its budget.
 func (m *Machine) scriptPrice(cmd *Command, args [][]byte, db int, now int64) int64 {
 	if cmd.MayNeed != nil && !cmd.MayNeed(args) {
 		return 0
@@ -94,6 +95,8 @@ func (m *Machine) Demand(op *Op) int64 {
 	return m.writeNeeds(op) + temporary
 }
 
+// rewrites returns how many bytes a write needs temporarily, while it builds a new version of a
+// value beside the old one.
 func (m *Machine) rewrites(cmd *Command, args [][]byte, db int) int64 {
 	if cmd.Rewrites == nil || !cmd.ArityOK(len(args)) {
 		return 0
@@ -128,14 +131,18 @@ func (m *Machine) lacksRoom(op *Op) bool {
 	return n >= knob.LargeAllocation.Of64(largeAllocation) && !m.room(n)
 }
 
+// collectIfShort waits for a garbage collection if the process is short of memory, or would be
+// after allocating needed bytes.
 func (m *Machine) collectIfShort(needed int64) {
 	if m.collect != nil {
 		m.collect(needed)
 	}
 }
 
-// awaitMemory precedes a command that needs that many bytes. The caller must call end after the
-// command, unless it is nil.
+// awaitMemory makes room for a command that is about to allocate needed bytes. If memory is short,
+// it waits for a garbage collection. A large command may then also wait for large commands in other
+// goroutines to end (Options.Begin), so that their allocations do not add up. The caller must call
+// end after the command, unless it is nil.
 func (m *Machine) awaitMemory(needed int64) (end func()) {
 	const negligible = 128 << 10
 	if needed < negligible || m.beginStep == nil {
@@ -165,8 +172,9 @@ func (m *Machine) inPlace(op *Op) bool {
 }
 
 // standIn returns the DUMP payload that is sent instead of v to a cross-shard transaction that does
-// not need the value. It is a string that holds the size of v in bytes. If v is a hash whose fields all
-// expire, it is instead a hash with one field, so that the key disappears at the same time.
+// not need the value. It is a string that holds the size of v in bytes, from which inPlace can tell
+// whether a command such as MSET grows the data. If v is a hash whose fields all expire, it is
+// instead a hash with one field, so that the key disappears at the same time.
 func standIn(v *keyspace.Value) []byte {
 	if v.Kind() == keyspace.KindHash && v.Hash().Volatile() == v.Hash().Len() {
 		var last int64

@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// This file encodes batches for forwarding to another node. In plain mode, every node accepts all
-// commands, and forwards them to the shard's primary, which treats them like those of its own
-// clients. The session stays on the client's node, so it survives a change of primary.
+// This file encodes batches for forwarding to another node. In plain (non-cluster) mode, every node
+// accepts all commands, and forwards them to the shard's primary, which treats them like those of
+// its own clients. The session stays on the client's node, so it survives a change of primary.
 //
 // A batch has this format, where "bytes" is a uvarint length followed by the data:
 //
@@ -23,7 +23,8 @@ import (
 //	the modes of the transferred keys (rules.KeyModes)
 //
 // Only a cross-shard transaction has transferred keys, which other shards have locked and sent for
-// it (forward_cross_shard.go).
+// it (forward_cross_shard.go). The transactions of several clients can share those keys and one
+// batch. appendClients then identifies the client of each operation (lending_batch.go).
 //
 // An operation starts with a u8 kind:
 //
@@ -142,8 +143,11 @@ func appendForwardOps(dst []byte, ops []Op, watch func(*Watch) (uint64, bool)) [
 }
 
 // ParseForward is the inverse of AppendForward. The batch refers to b. It has an empty Reply, and a
-// new Waiter if its last operation may block. held returns the watch with a number, or nil. notes
-// records the calls of the batch's hooks.
+// new Waiter if its last operation may block. held returns the watch with a number, or nil.
+//
+// A session observes its tracked reads and its scripts' commands through callbacks (Op.Before and
+// Op.Nested), which cannot be forwarded. The decoded operations record those calls in notes
+// instead, to be replayed on the session's node.
 func ParseForward(b []byte, databases int, held func(number uint64) *Watch, notes *Notification) (*Unit, error) {
 	r := forwardReader{Reader: wire.Reader{Rest: b}, databases: uint64(databases), reported: notes}
 	u := &Unit{Reply: &resp.Writer{Proto: int(r.Byte())}}

@@ -10,8 +10,12 @@ import (
 // A cross-shard operation runs in one coordinating shard, to which the other shards
 // ("participants") transfer their values. That is avoidable if no command reads a value (NoValue),
 // if commands reach only some elements (Extents), or if the participant can run them itself after
-// the commit (MayStay, or "delegation"). Links are keys that a value names, as a time series names
-// its destinations.
+// the commit (MayStay, or "delegation"). The keys of a delegated command with several keys are
+// Tied: either all their values stay with the participant, or all are transferred.
+//
+// A link is a key that a value names, as a time series names the destinations of its compaction
+// rules. A command may use such a key although it is not among its arguments, so Links tells the
+// participant to look for them (lending_links.go).
 //
 // This file decides, from the commands alone, which values of a cross-shard operation need not travel.
 // The participant has the last word, because it knows the values (lending_prepare.go).
@@ -23,13 +27,15 @@ const maxDelegatedBytes = 16 << 20
 // run together. shardOf returns the shard of a key. It requires rules.Delegation.
 func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 	links := slices.ContainsFunc(ops, (*Op).followsLinks)
-	// If an operation locks all keys, a dry run (discover.go) has already found its linked keys,
-	// and their values are transferred.
+	// If an operation locks all keys, a trial run on copies (discover.go) has already found its
+	// linked keys, and their values are transferred.
 	foreseen, promising := links && ops[0].LocksAllKeys(), false
 	for i := range keys {
 		keys[i].Links = links && !foreseen
 	}
 	for _, op := range ops {
+		// The arguments do not tell how a script or a SORT with patterns uses the keys. The
+		// commands of a bundle (region_bundles.go) are only placeholders. Neither can be planned.
 		if op.has(reachesAnyKey) || op.Bundles() {
 			return
 		}
@@ -51,10 +57,13 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 		p.add(op)
 	}
 	for i := range keys {
+		// A part of a value suffices only if every use of the key has declared an extent.
 		if keys[i].Tied = p.tied[i] != nil; len(keys[i].Extents) != p.uses[i] || ops[0].LocksAllKeys() {
 			keys[i].Extents = nil
 		}
-		keys[i].MayStay = keys[i].MayStay || links && p.uses[i] == 0 // It is only watched.
+		// A key that no command names is here only because of WATCH. It must be able to stay, or a
+		// value that links to it could not.
+		keys[i].MayStay = keys[i].MayStay || links && p.uses[i] == 0
 	}
 	// A key that must be transferred takes along all keys that share a command with it.
 	for len(p.travel) > 0 {
@@ -117,6 +126,8 @@ type planner struct {
 	tied   map[int][]int // The keys that share a command with a key, and so must be where it is.
 }
 
+// add records the uses and extents of an operation's keys. That includes Op.Also, the keys that an
+// earlier attempt turned out to need although no argument names them.
 func (p *planner) add(op *Op) {
 	for _, k := range op.Also {
 		if op.Cmd == nil { // Otherwise, addCommand counts this use.
@@ -156,6 +167,8 @@ func (p *planner) use(used []int, db int, key []byte) []int {
 	return used
 }
 
+// addCommand marks a command's keys as MayStay and ties them together if the command can be
+// delegated. Otherwise, it records that they must be transferred.
 func (p *planner) addCommand(op *Op, mayRunLate bool) {
 	if op.Cmd == nil {
 		return
@@ -181,10 +194,13 @@ func (p *planner) addCommand(op *Op, mayRunLate bool) {
 func (p *planner) delegable(c *Command, used []int) bool {
 	switch {
 	case isInternal(c), Wraps(c), c.Logged != nil, c.Parent() != nil && c.Group == "generic" && !c.Bound:
-		return false // They use hidden metadata, as LEASE does, or store a reply or an estimate.
+		// These involve more than their keys' values, or store something although they read: LEASE
+		// uses hidden metadata, ONCE stores its reply, and PFCOUNT stores its estimate.
+		return false
 	case len(used) < 2:
 		return !p.links || c.Name != "RESTORE" // The restored value could have links.
-	case c.WritesLinks && c.Divisible == 0: // It may create a link.
+	case c.WritesLinks && c.Divisible == 0:
+		// It may create a link, as TS.CREATERULE does. Linked values can stay only within one slot.
 		return len(used) == 2 && hashslot.Of(p.keys[used[0]].Key) == hashslot.Of(p.keys[used[1]].Key)
 	}
 	shard := p.shardOf(p.keys[used[0]].Key)

@@ -27,11 +27,13 @@ import (
 // A SET for each slot carries its deltas, and a DEL names each key that they write, so that the key
 // is locked. Neither is executed as a command.
 //
-// The coordinating shard applies the deltas of its own slots. The others reach the participants in
-// the write-backs, and are applied in the entry that releases the locks. No client can thus read a
-// partial result, even if a node fails. Merging everything at the coordinating shard would require
+// The coordinating shard, which runs the transaction, applies the deltas of its own slots. Each
+// other shard (a participant) gets its deltas in its write-back, the message with the transaction's
+// changes, and applies them in the entry that releases its locks. No client can thus read a partial
+// result, even if a node fails. Merging everything at the coordinating shard would require
 // transferring the CRDT metadata and version vectors of whole slots.
 //
+// The epoch counts the changes of the region membership, and a bundle is valid only in its own.
 // Shards adopt a new membership at different times, so only the coordinating shard checks the
 // epoch, as it does for a client's transaction. A change of roles waits for the write-backs
 // (Regions.compare). Before rules.WholeBundles, each shard checks the epoch for its own part.
@@ -64,7 +66,7 @@ func (o *Op) Bundles() bool {
 
 // eachKeyOf calls visit for the keys that a delta writes, and reports whether it names them all.
 func eachKeyOf(p *pieces.Piece, visit func(db int, key []byte)) bool {
-	if len(p.Seen) > 0 {
+	if len(p.Seen) > 0 { // An active-active delta has CRDT records instead of commands.
 		body, ok := parseBody(p.Slot, p.Body, p.Stamp)
 		return ok && body.EachKey(visit)
 	}
@@ -97,6 +99,8 @@ func (r Region) bundle(tx []Op, reply *resp.Writer, seed *Rand) {
 			own = append(own, text)
 			continue
 		}
+		// The slot is a participant's. Changing its hidden key puts the deltas into the write-back,
+		// from which the participant passes them to applyBundled.
 		m.ks.Set(op.DB, hashslot.Of(name), name, keyspace.NewRawString(text), false)
 		m.ks.Settle()
 		m.KeyLoans.step.note(op.DB, name)
@@ -105,8 +109,9 @@ func (r Region) bundle(tx []Op, reply *resp.Writer, seed *Rand) {
 	reply.Int(int64(len(own)))
 }
 
-// committedMark replaces the epoch in a committed bundle. It changes only if the deltas lose their
-// meaning, because the region has joined anew or has become active-active.
+// committedMark replaces the epoch in a committed bundle, so that a participant at another epoch
+// still applies its part. It changes only if the deltas lose their meaning, because the region has
+// joined anew or has become active-active.
 func (r Region) committedMark() []byte {
 	return fmt.Appendf(nil, "%d/%t", r.State().Since, r.State().Merges())
 }

@@ -17,13 +17,17 @@ import (
 // This file lets scripts call KEYS, SCAN, DBSIZE and RANDOMKEY on a server with several shards.
 //
 // A shard knows only its own keys. The script continues with those, is rolled back (savepoint.go),
-// and reports the calls as questions in its Result. The sender asks all shards under the lock on
-// all keys, and retries the script after one line for each shard's Answer:
+// and reports the calls as questions in its Result. The client's node then locks all keys of all
+// shards, so that the answers stay valid, and asks each shard. It retries the script in a
+// transaction that begins with one internal command for each shard's Answer:
 //
 //	#seen <database> <word count> <command word> ... <slot> <key count> <name> ...
 //
 // SCAN returns all keys at once. A cursor would have to span shards, and paging gains nothing
 // within an atomic script.
+//
+// A dry run is a trial of the script on the client's node, which finds the keys that it needs
+// (discover.go). It is not replicated, so it asks the shards directly and is not rolled back.
 
 // Question is a command about all keys that a script has called.
 type Question struct {
@@ -33,9 +37,9 @@ type Question struct {
 
 // Answer is one shard's response to a Question.
 type Answer struct {
-	Slot  uint16 // Identifies the shard by a slot that it serves.
-	Keys  int    // The number of its keys in the database.
-	Names [][]byte
+	Slot  uint16   // Identifies the shard by a slot that it serves.
+	Keys  int      // The number of its keys in the database.
+	Names [][]byte // The keys that the command has found. For RANDOMKEY, only a sample.
 }
 
 var seenCommand = &Command{Write: onWrite(recordSeen), Binary: true, Level: rules.ScriptKeys, Forwardable: true, Spec: command.Spec{Name: "#SEEN", Arity: -5}}
@@ -68,7 +72,7 @@ func Seen(op Op, questions []Question, answers [][]Answer) (tx Op, first int) {
 	return Prefixed(op, steps), len(steps)
 }
 
-// recordSeen implements #seen.
+// recordSeen implements #seen. It stores one shard's answer, which scriptHost.ask looks up.
 func recordSeen(c *frame) {
 	words := 0
 	n := func(i int) int {
@@ -107,6 +111,8 @@ func (q *Question) same(other *Question) bool {
 // returns nil. ok is false if the answers are missing and cannot be requested.
 func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 	m := h.read.m
+	// The shards answer for the state before the operation. After a SWAPDB, the question is thus
+	// about the database in which the keys were then. After a flush, none of those keys remain.
 	q, d := Question{DB: m.KeyLoans.step.origin(h.db), Args: args}, m.Scripting.dryRun
 	if d != nil {
 		q.DB = d.origins.of(h.db)
@@ -138,9 +144,11 @@ func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 // command on all keys counts as listingCalls of them.
 const listingCalls = maxWantedCalls / 100
 
-// runAll runs a command on all keys, of which other shards have some; see listing.go.
+// runAll runs a script's KEYS, SCAN, DBSIZE or RANDOMKEY, by combining this shard's keys with the
+// answers of the other shards (listing.go).
 func (h *scriptHost) runAll(c *frame) {
 	answers, ok := h.ask(c.Args)
+	// If current is false, the script must behave as it did below the feature level AllKeysLock.
 	current := h.rules().Has(rules.AllKeysLock) || c.m.Scripting.dryRun != nil
 	if w := h.wanted(); current && w.any() {
 		w.calls += listingCalls
@@ -169,7 +177,8 @@ func (h *scriptHost) runAll(c *frame) {
 }
 
 // replyRandomKey implements RANDOMKEY below rules.AllKeysLock. It chooses among the shard's own
-// keys, the transferred ones, and one sample from each other shard.
+// keys, those that other shards have transferred for this operation (lent), and one random key from
+// each other shard, which is weighted by that shard's number of keys.
 func (c *frame) replyRandomKey(own, lent [][]byte, groups []Answer, total int) {
 	here := slices.Concat(own, lent)
 	at := 0

@@ -36,17 +36,23 @@ func raiseScriptTime(c *frame) {
 	c.Int(c.m.Scripting.lastMicros)
 }
 
-// time returns what TIME replies in this run of a script, in Unix microseconds.
+// time returns what TIME replies in this run of a script, in Unix microseconds. All calls within
+// one run get the same value.
 func (h *scriptHost) time() int64 {
 	if h.micros != 0 {
 		return h.micros
 	}
 	sc, now := &h.read.m.Scripting, h.read.Time*1000
+	// The script time is replicated, so only a logged script that may write advances it. It must
+	// not do so after OBJECT IDLETIME or FREQ (sawAccess): their replies differ between replicas,
+	// so some replicas might never reach this call.
 	advances := h.write != nil && !h.sawAccess
 	switch {
 	case !h.rules().Has(rules.ScriptMicros):
 		h.micros = now
 	case sc.m.tx.micros != 0:
+		// The transaction has fixed its time with #pin, so that a script which derives key names
+		// from TIME needs the same keys when it is retried (script_pin.go).
 		if h.micros = sc.m.tx.micros; advances {
 			sc.m.tx.micros, sc.lastMicros = h.micros+1, max(sc.lastMicros, h.micros)
 		}
@@ -55,7 +61,9 @@ func (h *scriptHost) time() int64 {
 		h.micros = sc.lastMicros
 	default:
 		h.micros = max(sc.lastMicros, now)
-		if sc.m.wallMicros != nil && !h.read.recorded { // One replica runs the script, and nothing of it is stored.
+		// The local clock is safe, because nothing that depends on it is replicated. The exception
+		// is a reply that the command ONCE stores (recorded), which must be equal on all replicas.
+		if sc.m.wallMicros != nil && !h.read.recorded {
 			h.micros = max(h.micros, sc.m.wallMicros())
 		}
 	}

@@ -16,11 +16,17 @@ import (
 //
 // Such a key may belong to another shard, or be locked by a cross-shard transaction. The script
 // then continues as if the key did not exist, to reveal which other keys it needs. Its changes are
-// rolled back (savepoint.go), and its Result lists the keys. The sender retries with them in
+// rolled back (savepoint.go), and its Result lists the keys. The client's node retries with them in
 // Op.Also, and their shards lock and transfer them.
 //
 // The alternative is a trial run of every script on copied values. Every call would then pay for
 // the few that use undeclared keys.
+//
+// A script can also lack the answer to a question: a command such as KEYS or PUBSUB, which one
+// shard cannot answer alone. It requests that answer in the same way.
+//
+// A cross-shard read may run on a scratch machine, which belongs to no shard and holds only copies
+// of the keys that were fetched for it (scratch.go). Any other key is unavailable there.
 
 // wantedKeys collects the keys that a script has used but that are not available here.
 type wantedKeys struct {
@@ -47,7 +53,8 @@ func (w *wantedKeys) any() bool {
 }
 
 // AnyKey returns the operations that let an entry's scripts use keys of other shards in cluster
-// mode, or nil if that is not allowed. They must come first in the entry.
+// mode, or nil if that is not allowed. They must come first in the entry. The permission is a
+// setting of each node, so the primary logs its own for all replicas to follow.
 func (sc *Scripting) AnyKey() []Op {
 	if !sc.m.slotted || sc.m.anyKeyHere == nil || !sc.m.anyKeyHere() {
 		return nil
@@ -123,7 +130,8 @@ func (f *frame) result(mark, errors int) Result {
 }
 
 // here reports whether a command may use a key now. It is the check for every key that an operation
-// has not declared: the key must be transferred in a sufficient mode, or be the shard's and unlocked.
+// has not declared. The key must either be the shard's and unlocked, or have been transferred with
+// its whole value and a lock that permits the access.
 func (l *KeyLoans) here(db int, key []byte, writes bool) bool {
 	switch m := l.m; {
 	case m.scratch != nil:
@@ -133,7 +141,7 @@ func (l *KeyLoans) here(db int, key []byte, writes bool) bool {
 	case !writes && l.step.origin(db) == flushed:
 		return true // The transaction has flushed the database, so no other shard has the key.
 	case m.committed() && l.writesBack(db, key, writes):
-		return true
+		return true // The command finishes the cross-shard transaction that has locked the key.
 	}
 	return l.m.serves(int(hashslot.Of(key))) && l.LentTo(db, key, writes) == 0
 }
@@ -155,7 +163,9 @@ func (w *wantedKeys) note(m *Machine, cmd *Command, args [][]byte, db int) (refu
 	return ""
 }
 
-// request writes the reply of an operation that lacks something, and returns its result.
+// request writes the error reply of an operation that lacks something, and returns the Result that
+// tells the client's node how to retry: with more keys, with answers, or, if the script flushes or
+// swaps databases, with all keys of all shards locked.
 func (w *wantedKeys) request(to *resp.Writer) Result {
 	result, wants := Result{Status: NeedsAllShards}, &Wants{w.keys, w.questions}
 	if !w.flushes {
@@ -172,7 +182,8 @@ func (w *wantedKeys) request(to *resp.Writer) Result {
 }
 
 // appendNeededKeys appends the number of keys, and for each key its database, a byte that is 1 if
-// the key may change, and its name. If 2 is added to that byte, the time of call.Since follows.
+// the key may change, and its name. If 2 is added to that byte, a time follows, and only the
+// samples of a time series from that time on are needed (call.Since).
 func appendNeededKeys(dst []byte, keys []NeededKey) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(keys)))
 	for i := range keys {

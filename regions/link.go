@@ -49,7 +49,7 @@ const (
 
 // challenge holds the inputs of the proofs on one connection.
 type challenge struct {
-	dialerNonce, listenerNonce []byte // nonces
+	dialerNonce, listenerNonce []byte // random, one from each end
 	binding                    []byte // TLS channel binding, which prevents relaying of proofs (RFC 9266)
 }
 
@@ -78,8 +78,8 @@ func newNonce() []byte {
 type link struct {
 	socket, conn   net.Conn // conn is socket, or TLS on top of it
 	client         *respclient.Conn
-	id             stamp.Life // the other region's ID, or 0 if it has none yet
-	noReplyTimeout bool
+	id             stamp.Life    // the other region's ID, or 0 if it has none yet
+	noReplyTimeout bool          // set for a blocking command, whose reply may take any time
 	timeout        time.Duration // If not 0, replaces stallTimeout until the link returns to the pool.
 	addr           string        // the address that was dialed
 	broken         bool
@@ -87,7 +87,7 @@ type link struct {
 	idleSince      time.Time
 
 	pool      *sync.Map   // links.open, or nil
-	abandoned atomic.Bool // see links.abandon
+	abandoned atomic.Bool // its node has stopped responding; see node_checks.go
 }
 
 // refusal is an error that the other region has replied.
@@ -108,7 +108,8 @@ func (l *link) interrupt() {
 	}
 }
 
-// closeWrite closes the sending side of the connection. It may be called during a request.
+// closeWrite closes the sending side of the connection. It may be called during a request: that is
+// how a forwarded blocking command is withdrawn while its reply can still be read (forward.go).
 func (l *link) closeWrite() {
 	if tcp, ok := l.socket.(*net.TCPConn); ok {
 		_ = tcp.CloseWrite() // If it fails, so does the request.
@@ -162,12 +163,12 @@ func (l *link) call(ctx context.Context, kind string, request []byte) ([]byte, e
 // links is a pool of connections to other regions. Safe for concurrent use.
 type links struct {
 	opt  Options
-	open sync.Map // Its keys are the links that take has dialed, until they are closed.
+	open sync.Map // Its keys are the open links that take has dialed, so that abandon finds them.
 
 	mu     sync.Mutex
 	idle   map[stamp.Life][]*link
 	last   map[stamp.Life]contact
-	ownIP  net.IP // local address of a link, preferably not loopback
+	ownIP  net.IP // local address of a link, preferably not loopback; see ownAddrs
 	closed bool
 }
 
@@ -369,7 +370,7 @@ func (ls *links) call(ctx context.Context, to *roster.Member, seeds []string, ki
 	return l.call(ctx, kind, request)
 }
 
-// at returns an asker for another region.
+// at returns a function that queries the replication state of another region's shards (ask.go).
 func (ls *links) at(to *roster.Member, seeds []string) asker {
 	return func(ctx context.Context, slot uint16, question []byte) ([]byte, error) {
 		return ls.call(ctx, to, seeds, callAsk, append(binary.BigEndian.AppendUint16(nil, slot), question...))

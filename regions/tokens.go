@@ -26,6 +26,9 @@ import (
 // token when each of its shards has replicated that far from each of its source shards. A timestamp
 // would instead require idle shards to keep advancing, and a wrong clock would prolong the wait.
 //
+// A position in a token names its region by Life, an incarnation that changes when the region
+// recovers from lost writes. It names its shard by Since, which changes with the shard's slots.
+//
 // If the writer's slots have migrated since, the token no longer matches its shards. The waiting
 // region then asks the writer for a new token, which covers at least the same writes.
 //
@@ -79,8 +82,9 @@ func writerFor(s *state, m *roster.Member) *roster.Member {
 	return m
 }
 
-// token returns a token for the writes so far of this region, and of the region that executes its
-// commands for keys without a pattern.
+// token returns a token for the writes so far of this region's clients. Key patterns can assign
+// keys to regions. The keys that match none are written by every region if s.All is set, and
+// otherwise by the primary region (s.Home), whose writes the token must then cover too.
 func (r *Regions) token(ctx context.Context, s *state) (token, error) {
 	if s.All {
 		return r.tokenOf(ctx, s, writerFor(s, s.Member(s.ID)))
@@ -93,6 +97,8 @@ func (r *Regions) token(ctx context.Context, s *state) (token, error) {
 	return append(t, own...), err
 }
 
+// tokenOf asks each shard of region m for its position. It first lets the shard finish its pending
+// cross-shard transactions, which are acknowledged before all their deltas exist.
 func (r *Regions) tokenOf(ctx context.Context, s *state, m *roster.Member) (t token, err error) {
 	ask := askLocal(r.opt.Server)
 	if m.ID != s.ID {
@@ -128,6 +134,8 @@ func (r *Regions) awaitPart(ctx context.Context, t token, deadline time.Time) (b
 			return false, errors.New("the token's region or this region was removed or restored, so the token's writes may be lost")
 		}
 		writer := writerFor(s, s.Living(t[0].Life))
+		// A region that executes the writes itself has them already. A token is old, and must be
+		// replaced, if another region has become the writer or if the writer's slots have migrated.
 		has, old := writer.ID == s.ID && s.Takes(), writer.Life != t[0].Life
 		if writer.ID != s.ID && !old {
 			has, old = r.has(ctx, s, t)

@@ -21,6 +21,9 @@ import (
 // already run on a state that the proposer has not seen. The entries in flight therefore follow the
 // same rules as a single large entry.
 //
+// A change capture (CHANGES CREATE) reports writes to selected keys in a stream. Its backlog holds
+// the changes that it has not delivered yet, and is limited (backlog.go).
+//
 // Invariants:
 //
 //   - Either all entries in flight are independent, or there is only one.
@@ -41,7 +44,8 @@ func (g *Group) independent(reqs []*request) (growth int64, ok bool) {
 	if len(reqs) == 0 || g.Serving() == 0 || g.distance() == 0 || slices.ContainsFunc(reqs, (*request).needsState) {
 		return 0, false
 	}
-	// Admission checks the free disk space without counting the entries in flight.
+	// Admission checks the free disk space without counting the entries in flight. Entries
+	// therefore overlap only while neither this node nor the majority is short of it.
 	if !g.logs.hasRoom() || g.sizeEstimate.stuck.Load() || Shortage(g.sizeEstimate.majority.Load()) != Enough {
 		return 0, false
 	}
@@ -53,7 +57,15 @@ func (g *Group) independent(reqs []*request) (growth int64, ok bool) {
 	return growth, g.usable(func(m *fsm.Machine) bool { return g.fits(m, growth) && !g.mayUnblock(reqs) })
 }
 
-// needsState reports whether the proposer must see the exact state before or after a request.
+// needsState reports whether the proposer must see the exact state before or after a request. That
+// is so if the request
+//
+//   - is proposed again because a leadership transfer refused its entry (alone),
+//   - may fill the backlog of a capture (mayFill),
+//   - continues a batch that began in an earlier entry (from),
+//   - has a place in the queue for locked keys (position),
+//   - may block (Waiter), or belongs to a pause of the shard (Held), or
+//   - has an operation for which anyNeedsState holds.
 func (q *request) needsState() bool {
 	u := q.unit
 	return q.alone || q.mayFill || q.from > 0 || q.position != nil && !planted.On(planted.LockOverlaps) ||

@@ -95,12 +95,14 @@ func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refu
 
 // checkServer is the part of checkCommand that depends on the state of the server.
 //
-// A probe, which is a session without a client, also calls it to find out whether leases can be
-// renewed. Whatever refuses a renewal here therefore keeps leases from expiring, unless another
-// node admits renewals (renewals.go). A probe has no args, and must neither wait nor take a shard's
-// lock.
+// A lease (LEASE ACQUIRE) is a lock that expires unless its holder renews it, but must not expire
+// because the server refuses the renewals. A probe, which is a session without a client, therefore
+// also calls checkServer to find out whether leases can be renewed. Whatever refuses a renewal here
+// keeps leases from expiring, unless another node admits renewals (renewals.go). A probe has no
+// args, and must neither wait nor take a shard's lock.
 func (s *Session) checkServer(node *Node, args [][]byte) (at slotLocation, refusal string) {
 	at.slot = -1
+	// Commands wait here while the server checks whether it must replicate another one (hold.go).
 	if refusal = s.awaitRelease(node); refusal != "" || s.killed.Load() {
 		return at, refusal
 	}
@@ -113,6 +115,8 @@ func (s *Session) checkServer(node *Node, args [][]byte) (at slotLocation, refus
 			return at, refusal
 		}
 	}
+	// A slow script makes most commands fail with BUSY. A renewal fails only if the script runs on
+	// the lease's own shard, so that the leases of other shards can still be renewed.
 	busy := ""
 	if isRenewal(node) {
 		busy = s.renewalBusy(args)
@@ -246,7 +250,8 @@ func (s *Session) groupAt(at *slotLocation) Group {
 	return s.srv.opts.Router.Authority(max(slot, 0))
 }
 
-// locate finds the shard for a data command's keys in cluster mode.
+// locate finds the shard for a data command's keys in cluster mode. If the command may need several
+// shards and the session may cross them, it chooses crossGroups, a Group that spans all shards.
 func (s *Session) locate(node *Node, args [][]byte, at *slotLocation) (refusal string) {
 	if s.probe != nil { // A probe has no keys. Only the state of the cluster matters.
 		return s.clusterDown(AssignedSlot, func() bool { return true })

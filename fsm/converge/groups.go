@@ -13,9 +13,14 @@ import (
 // processed it.
 //
 // A group is "done" with an entry that is neither above its last delivered ID nor pending. An entry
-// that is done in one region becomes done in all: deltas list such entries, and a slot copy implies
-// them in the stream's state. The set only grows, so it needs no timestamps. Which consumer has an
-// entry pending is local to each region.
+// that is done in one region becomes done in all. A delta, which replicates one log entry's
+// changes, lists such entries. A full copy of a slot implies them in the state of the stream's
+// groups. The set only grows, so it needs no timestamps. Which consumer has an entry pending is
+// local to each region.
+//
+// Whether a group or an entry exists is merged separately, as a CRDT element (cells.Cell). An
+// element has a version for each surviving write that created it, and none once it is deleted. The
+// version vectors Own and Theirs tell which writes this region and the other had seen.
 //
 // A group's last ID can pass an entry that it has not delivered, if the entry arrives late or
 // another region acknowledges later ones. Such an entry becomes pending for a reserved consumer,
@@ -43,8 +48,9 @@ func isDone(g *keyspace.StreamGroup, id keyspace.StreamID) bool {
 	return g != nil && !g.LastID.Less(id) && g.Find(id) == nil
 }
 
-// acksOf returns the stream entries in the mutation records that their groups are still done with
-// at the end of the log entry.
+// acksOf returns the acknowledgements for a log entry's delta. Each of deeds names a group and
+// stream entries that a command has finished with. Only those count that the group is still done
+// with at the end of the log entry.
 func acksOf(s *keyspace.Stream, deeds []mutation) (all []acks) {
 	for _, d := range deeds {
 		if len(d.words) == 0 {
@@ -75,12 +81,15 @@ func (k *key) advanceGroup(g *keyspace.StreamGroup, to keyspace.StreamID, more i
 	if read != keyspace.UnknownRead {
 		read += int64(more)
 	} else if s := k.value.Stream(); g.LastID.Less(s.FirstID()) && s.MaxDeletedID().Less(s.FirstID()) {
+		// The count was unknown, but can be derived: the group was before the first entry, and
+		// entries were removed only from the front.
 		read = s.Added() - int64(s.Len()-more)
 	}
 	k.runGroup("SETID", name, idWord(to), []byte("ENTRIESREAD"), number(read))
 	k.keepUnread(name, unread)
 }
 
+// keepUnread makes entries pending for the group's Unread consumer, with no deliveries counted.
 func (k *key) keepUnread(group []byte, ids []keyspace.StreamID) {
 	if len(ids) > 0 && !planted.On(planted.LateEntryPassed) {
 		k.run("XCLAIM", slices.Concat([][]byte{group, []byte(Unread), number(0)}, idWords(ids), [][]byte{[]byte("RETRYCOUNT"), number(0), []byte("FORCE"), []byte("JUSTID")})...)
@@ -170,6 +179,8 @@ func (t *merger) showGroups(k *key, all []cells.Cell, rec *record) {
 			theirs.StreamGroup = rec.state.Group(name)
 		}
 		own := k.value.Stream().Group(name)
+		// If no creation that this region knew has survived, another region has destroyed the local
+		// group. Any remaining version is a new group of the same name.
 		if own != nil && !anyMade(all[i:i+1], t.Own, true) {
 			k.runGroup("DESTROY", name)
 			own = nil
@@ -194,7 +205,7 @@ type remoteGroup struct {
 }
 
 // isDone reports whether the remote group is done with an entry. That requires its region to have
-// received the entry.
+// received the entry, unless the entry has been deleted.
 func (g remoteGroup) isDone(id keyspace.StreamID) bool {
 	c := cellIn(g.all, cells.EntryName(id))
 	return isDone(g.StreamGroup, id) && (len(c.Versions) == 0 || anyMade([]cells.Cell{*c}, g.Theirs, true))
@@ -228,6 +239,8 @@ func (k *key) createGroup(name []byte, theirs remoteGroup) {
 		}
 		return true
 	})
+	// The entries after the last done one need no Unread consumer. The group stops before them, and
+	// delivers them normally.
 	if passed < len(unread) {
 		last, read = done, read-int64(len(unread)-passed)
 	}

@@ -13,10 +13,13 @@ import (
 // commands that a Redis replica can apply. If Effects returns nil, there is no translation, and the
 // receiver needs the whole series.
 //
-// Redis does not know the internal command TS._APPLY (replay.go), and parses numbers and options
-// differently. A replica discards a command that fails, so each sample is sent in one fixed form
-// with its resulting value. The receiver then runs the rules itself, and the effects on the
-// destinations overwrite its results.
+// A compaction rule aggregates the samples of a series into time buckets, which it stores in
+// another series, the destination. The effects of a write that involves a rule use the internal
+// command TS._APPLY (replay.go), with PUT for one sample and DEL for a range.
+//
+// Redis does not know that command, and parses numbers and options differently. A replica discards
+// a command that fails, so each sample is sent in one fixed form with its resulting value. The
+// receiver then runs the rules itself, and the effects on the destinations overwrite its results.
 
 func (redisCodec) Effects(args [][]byte, e *keyspace.Entry) [][][]byte {
 	s, key, name := Of(e), args[1], strings.ToUpper(string(args[0]))
@@ -68,7 +71,8 @@ func confusesRedis(args [][]byte) bool {
 	return isOption(args[1]) || labels >= 0 && slices.ContainsFunc(args[labels+1:], isOption)
 }
 
-// putCommands returns the commands that copy the sample at t.
+// putCommands returns the commands that copy the sample at t. The result is empty if there is
+// nothing to send, and nil if the receiver needs the whole series.
 func (s *Series) putCommands(key []byte, t int64) [][][]byte {
 	sample, found := s.at(t)
 	if !found && t < s.cutoff() {
@@ -88,6 +92,8 @@ func (s *Series) putCommands(key []byte, t int64) [][][]byte {
 	if confusesRedis(add) {
 		return nil
 	}
+	// The IGNORE setting drops a sample that is close to the last one. This sample is already
+	// stored, so the setting is turned off while the receiver adds it.
 	return [][][]byte{
 		commandFor(key, "TS.ALTER", "IGNORE", "0", "0"), add,
 		commandFor(key, "TS.ALTER", "IGNORE", formatTime(c.IgnoreTime), string(appendValue(nil, c.IgnoreValue))),

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file runs commands that concern every shard in plain mode: those for all keys, and those for
-// scripts and functions. Each shard runs its part, and the client gets one reply.
+// This file runs commands that concern every shard in plain (non-cluster) mode: those for all keys,
+// and those for scripts and functions. Each shard runs its part, and the client gets one reply.
 //
 // A command that changes all keys takes the lock on all keys (hold.go), which makes other clients
 // wait in every shard. A read takes no lock: each shard answers at a different time, and reports
@@ -66,7 +66,8 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 	return all
 }()
 
-// isBroadcast reports whether op is, or contains, a command for all shards.
+// isBroadcast reports whether op is, or contains, a command for all shards. That includes a bundle
+// of another region's writes (fsm.Bundle) if it needs the lock on all keys.
 func isBroadcast(op *fsm.Op) bool {
 	if op.Cmd != nil {
 		return op.Slot < 0 && broadcastModes[op.Cmd].run != nil
@@ -88,7 +89,7 @@ type allGroups struct {
 	measure     int  // The fsm.Unit.Measure of its reads.
 	wrongRegion bool // A shard has refused its part, because another region must run it.
 
-	nameBytes int64 // See admitNames.
+	nameBytes int64 // The size of the key names collected so far; see admitNames.
 }
 
 // errMeasured means that a read has only measured its reply, and has added the size to
@@ -203,7 +204,7 @@ func (e *allGroups) take(part *fsm.Unit, err error) ([]byte, error) {
 		return nil, store.ErrUncertain
 	case status == fsm.Skipped:
 		return nil, errSlotsMoving
-	case status == fsm.NeedsAnswers:
+	case status == fsm.NeedsAnswers: // A script has called PUBSUB or COMMAND.
 		return errorReply(errQueryInBroadcast), nil
 	case status == fsm.WrongRegion:
 		e.wrongRegion = true

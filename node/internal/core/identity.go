@@ -10,7 +10,8 @@ import (
 
 // The identity (datadir.Identity) records the node's ID, its cluster and its replicas. Every change
 // is persisted before the node acts on it. Other nodes can still invalidate it, by removing or
-// superseding this node.
+// superseding this node. A node is superseded if another cluster serves in its place, for example
+// one that was recovered without it (see Supersession). In both cases, it refuses clients.
 
 // Identity returns a copy of the node's identity. Use UpdateIdentity to change it.
 func (c *Core) Identity() datadir.Identity {
@@ -117,7 +118,8 @@ func (c *Core) CheckMayDiscard() error {
 		"start it as a new node, stop it, delete %s and start it again", c.Options.Dir)
 }
 
-// TakeIdentity switches to an identity that is already on disk.
+// TakeIdentity switches to an identity that is already on disk. A running node does so when it
+// leaves its data behind to join another cluster.
 func (c *Core) TakeIdentity(next *datadir.Identity) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

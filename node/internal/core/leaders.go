@@ -11,6 +11,11 @@ import (
 // The slot map records each group's leader, but it can lag after a failover, because the control
 // leader may have failed too. A new leader therefore also notifies all nodes directly, so that they
 // can redirect clients at once.
+//
+// The map lags behind a crash too. When the last connection to a node breaks, this node may redial
+// it to learn whether its process has exited (an "exit check", placement/process_exit.go). The
+// result is kept here, so that routing and replica placement avoid that node before the map marks
+// it as failed.
 
 // Leaders tracks the leader of each group, from the slot map and newer announcements, and sends
 // requests to leaders. It is safe for concurrent use.
@@ -23,7 +28,7 @@ type Leaders struct {
 	cluster string                  // The cluster to which heard applies. Terms start again in another one.
 	ended   map[string]time.Time    // Exit times of nodes that have not reconnected.
 	asked   map[string]bool         // Nodes with an exit check in progress.
-	others  map[uint32]*leaderHint  // Hints for groups whose leader this node cannot hear.
+	others  map[uint32]*leaderHint  // Leaders according to peers; see leader_hint.go.
 	none    map[uint32]absence      // Groups for whose leader clients have recently waited.
 }
 
@@ -86,7 +91,9 @@ func (l *Leaders) serveLeads(from string, req, dst []byte) []byte {
 		return dst
 	}
 	if former := l.LeaderOf(m.Groups[group]); former != from && l.n.failures != nil {
-		defer l.n.failures.HandleReplacement(former) // This node may have no replica that notices.
+		// If the former leader is silent, the requests that wait for it must end. A local replica
+		// would report the change too, but this node may have none.
+		defer l.n.failures.HandleReplacement(former)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,8 +140,8 @@ func (l *Leaders) Primary(m *slots.Map, group uint32) (id string, unheard bool) 
 	return id, r != nil && !r.AwaitsLeaderOf(term)
 }
 
-// TryExitCheck reserves the check whether a node's process has exited. If it returns true, the
-// caller must call ExitCheckDone.
+// TryExitCheck reserves the check whether a node's process has exited, so that only one runs at a
+// time for each node. If it returns true, the caller must call ExitCheckDone.
 func (l *Leaders) TryExitCheck(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -23,9 +23,9 @@ import (
 // that a node answers with its identity.
 //
 // The slot map has the address of every node, but changing the map requires a leader, and the Raft
-// configurations change even later. Each node therefore discovers its peers itself: it sends a
-// hello to every candidate address and stores who responds. Connections to a node always use the
-// address where it was last found.
+// configurations change even later. Each node therefore discovers its peers itself: in each round
+// of address_discovery.go, it sends a hello to candidate addresses and stores who responds.
+// Connections to a node always use the address where it was last found.
 //
 // Candidates come from the slot map, the control group's configuration, the initial map, announced
 // host names, the initial node list, incoming hellos, and hints from other nodes. Hints are the
@@ -48,7 +48,8 @@ type book struct {
 	said  map[string]string // The address that each member advertises.
 	// All addresses that responded in the last round. The slices are immutable.
 	all map[string][]string
-	// Where peers have found missing members, or a node with this node's ID.
+	// Where peers have found the members that this node is missing. The entry for this node's own
+	// ID lets it detect another process that runs with the same ID.
 	hints map[string][]string
 }
 
@@ -181,6 +182,7 @@ func nameOf(node *slots.Node) string {
 
 // AnswerHello records the sender's address and returns the addresses of the nodes that it is
 // looking for. If the request has no sender address, it returns the connected members instead.
+// From those, the sender can tell that a node is running even if it cannot reach that node.
 func (ad *Addresses) AnswerHello(from string, who core.HelloRequest) (up []string, found map[string][]string) {
 	if who.Self != nil {
 		ad.heard(from, who.Self)
@@ -251,7 +253,8 @@ func (b *book) answeredAt(ids []string) map[string][]string {
 }
 
 // looked records where nodes responded, and drops the addresses of nodes that are no longer
-// members. It keeps all non-empty hints.
+// members. It keeps all non-empty hints, since those for this node's own ID belong to no entry of
+// members.
 func (b *book) looked(at map[string][]string, members map[string][]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 type LinkSecurity struct {
 	n          *core.Core
 	protection protection
-	visits     repeatFilter // Filters the warnings of outbound links.
+	visits     repeatFilter // Suppresses repeated warnings of outbound_link.go.
 }
 
 // NewLinkSecurity returns the LinkSecurity of a node.
@@ -66,7 +66,8 @@ func (sec *LinkSecurity) Protect(o *peer.Options) error {
 	return nil
 }
 
-// memberNames returns the hosts and host names of all members and initial nodes.
+// memberNames returns the hosts and host names of all members and initial nodes. Package peer uses
+// them to recognize a member's certificate.
 func (sec *LinkSecurity) memberNames() []string {
 	var names []string
 	for _, a := range sec.n.Options.InitialNodes {
@@ -82,7 +83,7 @@ func (sec *LinkSecurity) memberNames() []string {
 var errProofNeeded = errors.New("nodes on other machines need masterauth or tls-cluster to prove that they belong to the cluster")
 
 // NeedsNoProof returns an error if members on other machines would be locked out without a secret
-// or TLS.
+// or TLS. CONFIG SET calls it before it accepts settings that have neither.
 func (sec *LinkSecurity) NeedsNoProof() error {
 	if !sec.n.Clustered() || !sec.n.Level().Has(rules.ProvenNodes) {
 		return nil
@@ -241,7 +242,8 @@ func (p *protection) forget(none bool) (changed bool, err error) {
 	return true, nil
 }
 
-// foundedAt returns the highest level that all founding nodes accept.
+// foundedAt returns the feature level at which a new cluster starts: the highest that all founding
+// nodes accept.
 func foundedAt(founders []core.Hello) rules.Level {
 	level := rules.Newest
 	for _, h := range founders {

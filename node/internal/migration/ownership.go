@@ -21,7 +21,7 @@ import (
 // messages.
 
 // settleSlots makes a shard that this node leads serve its slots from the map. While a migration
-// step is running, it only adds slots.
+// step is running, it only adds slots, and leaves the sealed ones to that step.
 func (mvs *Moves) settleSlots(ctx context.Context, g *store.Group, group uint32) error {
 	if mvs.steps.begin(group) {
 		defer mvs.steps.end(group)
@@ -155,7 +155,7 @@ func purge(ctx context.Context, g *store.Group, set *fsm.SlotSet) error {
 			return err
 		}
 		if g.View(count); left == 0 || left == before {
-			return nil // Any remaining keys are still needed.
+			return nil // Any remaining keys are in slots that are served, sealed or being imported.
 		}
 	}
 	return ctx.Err()

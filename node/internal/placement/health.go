@@ -19,7 +19,8 @@ type Health struct {
 	leaders  *core.Leaders
 	replicas *core.Replicas
 	coverage atomic.Pointer[coverage]
-	// Cut off from the majority for longer than an election; see QuorumMonitor.
+	// Neither this node nor a reachable peer hears a control leader, and this node has had none for
+	// NodeTimeout; see QuorumMonitor.
 	cutOff       atomic.Bool
 	room         room
 	slow         slowDisk
@@ -136,13 +137,15 @@ func (h *Health) setCutOff(cut bool) { h.cutOff.Store(cut) }
 // IsCutOff reports whether this node is cut off, so that its view of the cluster may be stale.
 func (h *Health) IsCutOff() bool { return h.cutOff.Load() }
 
-// Tolerate overrides Options.ReplaceWithin with the timeout of the monitoring Sentinels. Zero
-// removes the override.
+// Tolerate sets the time within which a silent primary is replaced, in place of
+// Options.ReplaceWithin. The Sentinel API passes the down-after time of the Sentinels that monitor
+// this server, so that failovers follow their setting. Zero removes the override.
 func (h *Health) Tolerate(within time.Duration) { h.n.SetFailoverTimeout(within) }
 
 // serveLeading implements core.SvcLeading. The request is a group ID (4 bytes), and the reply is 1
-// if this node leads that group, and 0 otherwise. It runs on the connection's read loop and must
-// not block.
+// if this node leads that group, and 0 otherwise. Followers ask it of a leader that may have
+// restarted, and health checks ask it to learn whether a shard is available. It runs on the
+// connection's read loop and must not block.
 func (h *Health) serveLeading(_ string, req, dst []byte) []byte {
 	if len(req) == 4 {
 		if r := h.n.Replica(binary.BigEndian.Uint32(req)); r != nil && r.Leading() {
