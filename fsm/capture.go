@@ -25,6 +25,10 @@ import (
 //     write. The outbox is replicated state, so it survives whatever the write survives.
 //
 // The files capture_*.go implement the second. Package capture explains outboxes and their order.
+//
+// Each stream has two hidden keys, which clients cannot see. Its mark identifies the key as the
+// stream of a capture. Its position records which items it has received from each outbox. An outbox
+// keeps its items until it has seen a position that covers them.
 
 // Captures is the machine's API for change capture.
 type Captures struct {
@@ -39,11 +43,11 @@ func (m *Machine) Captures() Captures { return Captures{m, &m.captures} }
 type captureState struct {
 	all []*shardCapture // In the order of the catalog. This is the only replicated field.
 
-	streams     map[watchedKey]*catalog.Capture // An index of hidden keys; see capture_stream.go.
+	streams     map[watchedKey]*catalog.Capture // An index of the marks; see capture_stream.go.
 	streamNames []string                        // The keys of streams, in any order.
-	stale       []string                        // The names of hidden keys that have changed since.
+	stale       []string                        // Marks that have changed since they were indexed.
 
-	step    capturedStep
+	step    capturedStep // The changes of the running operation.
 	decoder capture.Decoder
 	news    bool // See TakeNews.
 }
@@ -78,7 +82,8 @@ func (c Captures) Outbox(id uint64) *capture.Outbox {
 	return nil
 }
 
-// TakeNews reports, once, that the primary may have new work. It needs exclusive access.
+// TakeNews reports, once, that the primary may have new work, such as items or a changed catalog to
+// send to other shards. The store asks after applying an entry. It needs exclusive access.
 func (c Captures) TakeNews() bool {
 	news := c.news
 	c.news = false
@@ -112,7 +117,8 @@ func (c Captures) redefine() {
 		all = append(all, sc)
 	}
 	c.all, c.news = all, true
-	c.m.ks.Unpark() // See defersFieldExpiry.
+	// A dropped capture may have postponed the expiry of hash fields; see defersFieldExpiry.
+	c.m.ks.Unpark()
 }
 
 func (c Captures) addReset(sc *shardCapture, why capture.Reason) {
@@ -122,6 +128,7 @@ func (c Captures) addReset(sc *shardCapture, why capture.Reason) {
 }
 
 // enter moves an outbox to an epoch if that is later, and reports whether it is now in that epoch.
+// The move discards the undelivered items, so a reset takes their place.
 func (c Captures) enter(sc *shardCapture, epoch capture.Epoch) bool {
 	if old := sc.outbox; epoch > old.Epoch {
 		sc.outbox, c.news = capture.NewOutbox(epoch, c.m.chain), true
@@ -153,7 +160,10 @@ func (c Captures) acknowledge(sc *shardCapture, p *capture.Position) {
 	}
 }
 
-// gained is called when the shard begins to serve slots. held has those that it had before.
+// gained is called when the shard begins to serve slots. held has those that it had before. Slots
+// that it has held, or is importing by a migration, come with their keys. In cluster mode
+// (slotted), it can also be assigned other slots, which start empty. No change has been recorded
+// for the loss of their keys, so each capture gets a reset.
 func (c Captures) gained(slots, held *SlotSet) {
 	c.news = c.m.catalog.Version > 0
 	expected := *held
@@ -163,14 +173,14 @@ func (c Captures) gained(slots, held *SlotSet) {
 	all := expected
 	if all.Join(slots); all != expected && c.m.slotted {
 		for _, sc := range c.all {
-			// The shard has gained slots without a migration, so any keys that they once had are
-			// gone.
 			c.addReset(sc, capture.Slots)
 		}
 	}
 }
 
-// endEntry creates and deletes streams, and delivers the shard's own items.
+// endEntry runs at the end of a log entry. It brings the catalog up to date, and creates and
+// deletes streams to match it. If a stream is in this shard, the shard's own items are appended to
+// it right away. Items that remain are work for the primary.
 func (c Captures) endEntry() {
 	catalogKeeper{c.m}.review()
 	s := captureStreams{c}
@@ -183,7 +193,9 @@ func (c Captures) endEntry() {
 	s.release()
 }
 
-// loaded completes the loading of a file into a machine that is not in use yet.
+// loaded completes the loading of a file into a machine that is not in use yet. The loaded keys
+// were not recorded as changes, so each capture begins a new epoch. CLIENT TRACKING (the tracker)
+// is not notified of the resulting writes to the streams.
 func (c Captures) loaded() {
 	tracker := c.m.tracker
 	c.m.tracker = nil

@@ -17,6 +17,8 @@ import (
 // capture.
 
 // deliver appends to a stream what it can take of the shard's outbox and of other shards' batches.
+// It skips the items that the stream already has. An item that must follow one which has not
+// arrived yet stays in its outbox. deliver does nothing unless this shard may write the stream.
 func (s captureStreams) deliver(sc *shardCapture, batches []capture.Batch) {
 	if !s.writable(sc.Capture, sc.slot) {
 		return
@@ -31,14 +33,18 @@ func (s captureStreams) deliver(sc *shardCapture, batches []capture.Batch) {
 	}
 	w := streamWriter{Captures: s.Captures, sc: sc, entry: e, position: s.position(sc)}
 	p := &w.position
+	// Move the shard's own outbox to the latest epoch of the position and the batches. Below, the
+	// stream follows the outbox.
 	s.acknowledge(sc, p)
 	for i := range batches {
 		s.enter(sc, batches[i].Epoch)
 	}
+	// A batch that does not fit the position shows that the stream or the sender has lost items.
 	conflicts := func(b capture.Batch) bool { return p.Conflicts(&b) }
 	if p.Epoch == sc.outbox.Epoch && (conflicts(sc.outbox.Batch) || slices.ContainsFunc(batches, conflicts)) {
 		s.restart(sc, capture.Recovery)
 	}
+	// A stream without resets is new. Its first entry is a reset too.
 	if p.Epoch < sc.outbox.Epoch || p.Resets == 0 {
 		w.beginEpoch(sc.outbox.Epoch)
 	}
@@ -62,7 +68,8 @@ type streamWriter struct {
 
 func (w *streamWriter) beginEpoch(epoch capture.Epoch) {
 	w.position.Epoch, w.position.Cursors = epoch, nil
-	// Do not reuse a lost or retired ID, even if the clock is behind.
+	// Start above the IDs of entries that may have been lost, and above those of deleted streams in
+	// this slot (see retireIDs), even if the clock is behind. Readers may still hold such IDs.
 	w.ms = max(w.entry.Stream().LastID().MS+1, captureStreams{w.Captures}.unusedTime(w.sc.slot))
 	w.write(&capture.Item{Changes: capture.ResetItem(epoch.Reason())})
 }
@@ -88,6 +95,7 @@ func (w *streamWriter) write(it *capture.Item) bool {
 		id := keyspace.StreamID{MS: max(last.MS, w.ms, uint64(m.now)), Seq: last.Seq + 1}
 		w.stream.Add(id, pairs, &m.ks.Limits)
 		if w.written++; m.region.state.Has() {
+			// Other regions record no changes themselves. They receive the stream as commands.
 			Region{m}.note(sc.DB, sc.key, append([][]byte{wordXadd, sc.key, id.Append(nil)}, pairs...)...)
 		}
 	}

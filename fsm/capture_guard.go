@@ -19,12 +19,15 @@ import (
 // session, because the session's node may not know a capture yet, or may have no replica at all.
 
 // mayRun reports whether a command may use the capture streams among its keys, and otherwise writes
-// the error.
+// the error. No check is needed if the shard has no streams, unless a cross-shard transaction is
+// running (KeyLoans.step), which may have brought one from another shard.
 func (c *frame) mayRun(cmd *Command) bool {
 	return c.m.captures.streams == nil && c.m.KeyLoans.step == nil || c.checkStreams(cmd)
 }
 
-// readIfAllowed runs a read command, unless mayRun refuses it.
+// readIfAllowed runs a read command, unless mayRun refuses it. Only permissions can forbid a read,
+// and c.as is nil if the user may do everything. If the command can estimate its memory needs, it
+// may first wait for that memory.
 func (c *frame) readIfAllowed(cmd *Command) {
 	if c.as == nil || c.mayRun(cmd) {
 		var needed int64
@@ -53,6 +56,9 @@ func (c *frame) checkStreams(cmd *Command) bool {
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
 		switch def := m.Captures().StreamAt(db, key); {
 		case def == nil || refusal != "":
+		// Clients may write only to trim the stream or to use consumer groups (Consumes). FENCE
+		// ATTACH may not even do that, because the written key would be deleted when the lease
+		// ends.
 		case use.Writes && (cmd.Capture&call.Consumes == 0 || m.leases.attaching != nil):
 			refusal = fmt.Sprintf("ERR %.80q is the stream of a capture: you can only read it, trim it, "+
 				"use consumer groups, or remove it with CHANGES DROP", key)
@@ -67,7 +73,8 @@ func (c *frame) checkStreams(cmd *Command) bool {
 }
 
 // namesStream reports whether an argument may be the key of a stream. It is faster than finding a
-// command's keys.
+// command's keys. It returns true if streamNames may be incomplete: a cross-shard transaction has
+// brought streams, or the list is out of date.
 func (c Captures) namesStream(args [][]byte) bool {
 	if b := c.m.KeyLoans.step; b != nil && b.hasStreams || len(c.stale) > 0 {
 		return true

@@ -58,7 +58,10 @@ func ChangesAllShards(c *Command) bool {
 // everywhere reports whether the running transaction has locked all keys. b may be nil.
 func (b *runningTx) everywhere() bool { return b != nil && b.allKeys }
 
-// origins tracks the flushes and swaps of an operation. The zero value means that there were none.
+// origins tracks the flushes and swaps of an operation. What other shards reported about a
+// database, such as its keys or its memory, dates from before the operation. After SWAPDB, that
+// applies to the other database, and after a flush to none. The zero value means that there were no
+// such commands.
 type origins struct {
 	moved   map[int]int
 	emptied bool // By FLUSHALL.
@@ -117,7 +120,9 @@ func SwappedBy(cmd *Command, args [][]byte, databases int) []int {
 
 const errSwapUnforeseen = "ERR SWAPDB on several shards needs a script that uses the same keys and databases in each run"
 
-// runEverywhere runs a command that changes all shards, and adds it to the write-backs if it succeeds.
+// runEverywhere runs a command that changes all shards, on the coordinating shard. If it succeeds,
+// it is added to the write-back of each participant (b.loans has one element for each). SWAPDB is
+// refused if a participant has leases (refusals.swap) that no earlier FLUSHALL has removed.
 func (l *KeyLoans) runEverywhere(c *frame, cmd *Command) {
 	m, b := l.m, l.step
 	pair := SwappedBy(cmd, c.Args, m.Databases.number())
@@ -165,8 +170,10 @@ func (b *runningTx) swappedKeys(ks *keyspace.Keyspace, pair []int) (keys []*tran
 	return keys, true
 }
 
-// usedName names the note (noteFor) that a participant sends with its keys. For each non-empty
-// database, it has the index and the memory in bytes, as uvarints.
+// usedName names a note (noteFor): metadata that a participant sends along with its keys. This one
+// tells the coordinating shard how much memory a flush will free in the participant; see
+// flushTransferred. For each non-empty database, it has the index and the memory in bytes, as
+// uvarints.
 const usedName = "used"
 
 func (l *KeyLoans) appendUsed(dst []byte) []byte {
@@ -200,8 +207,11 @@ func (l *KeyLoans) flushTransferred(db int, flush func()) {
 		return
 	}
 	if l.m.ceiling > 0 {
-		l.m.ceiling += b.usedElsewhere(b.origin(db)) // The participants are about to free that.
+		// The ceiling limits the memory that later commands may reserve. Raise it by what the
+		// participants are about to free.
+		l.m.ceiling += b.usedElsewhere(b.origin(db))
 	}
+	// The streams of change captures survive a flush, so they are saved and put back.
 	var streams []*transferredKey
 	for _, k := range b.order {
 		slot := hashslot.Of(k.Key)

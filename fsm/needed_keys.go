@@ -16,8 +16,9 @@ import (
 const manyKeys = 16
 
 // NeededKeys returns the distinct keys of a command or transaction and how it uses them, so that
-// they can be locked or fetched. The result starts with others, such as watched keys. It omits keys
-// that SORT derives from a pattern. The names refer to the arguments.
+// they can be locked or fetched. The result starts with others, such as watched keys. It includes
+// Op.Also: keys that no argument names, such as those that a script requested in an earlier
+// attempt. It omits keys that SORT derives from a pattern. The names refer to the arguments.
 func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 	n, reach := neededKeys{}, NamedKeys
 	add := func(db int, key []byte, use Use) {
@@ -27,7 +28,7 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 	}
 	for _, k := range others {
 		use := Use{Writes: k.Writes}
-		use.quiet = !k.Touches
+		use.quiet = !k.Touches // A quiet use is no access for LRU and LFU eviction.
 		if k.NoValue {
 			use.value = ignoresValue
 		}
@@ -44,14 +45,21 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 			add(k.DB, k.Key, Use{Writes: k.Writes})
 		}
 	}
-	if reach != NamedKeys || o.ReadsByScript() { // It may read keys that only other commands name.
+	// A command that reaches beyond its arguments, or a read-only script, may read a key that only
+	// other commands name. No value can then be omitted.
+	if reach != NamedKeys || o.ReadsByScript() {
 		for i := range n.keys {
 			n.keys[i].NoValue = false
 		}
 	}
-	// A script, or a command that changes keys which a value names (linked_keys.go), may write any
-	// transferred key. A read lock would cost it a retry, and below rules.KeyModes the key's shard
-	// would serve the old value after the write was acknowledged.
+	// Some operations may write any transferred key, so all their keys get write locks and values.
+	// Those are scripts, and commands that also change keys whose names are stored in a value, as
+	// TS.ADD does with the aggregates of a time series (linked_keys.go). RENAME rarely meets such a
+	// value, so it counts only once the operation has keys in Op.Also.
+	//
+	// A read lock would cost such an operation a retry. Below the feature level rules.KeyModes, the
+	// write would not even be detected, and the key's shard would serve the old value after the
+	// write was acknowledged.
 	if o.runsScript() || o.writesLinks() || len(o.Also) > 0 && o.has(isRename) {
 		for i := range n.keys {
 			n.keys[i].NoValue, n.keys[i].Writes = false, n.keys[i].Writes || !planted.On(planted.ReadLockWritten)
@@ -60,7 +68,8 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 	return n.keys
 }
 
-// neededKeys merges the uses of each key. They must be added in execution order.
+// neededKeys merges the uses of each key. They must be added in execution order, because a command
+// that reads a key after an earlier one has replaced it does not need the original value.
 type neededKeys struct {
 	keys      []NeededKey
 	replaced  []bool             // By position: an earlier command has replaced the value.

@@ -18,6 +18,9 @@ const movedScriptKind byte = 9
 
 var cacheCommand = &Command{Write: onWrite(cacheMovedScript), Binary: true, Level: rules.ScriptsMove, Spec: command.Spec{Name: "#CACHE", Arity: 2}}
 
+// cacheOp returns the internal operation that adds a script to the cache. The target of a migration
+// runs it for each script that it receives. A primary also commits it for a new script that has run
+// as a read, and therefore outside the log (Unit.Loads).
 func cacheOp(source []byte) Op {
 	return Op{Cmd: writeNamed("#CACHE"), Slot: -1, Args: [][]byte{[]byte("#cache"), source}}
 }
@@ -38,8 +41,9 @@ func cacheMovedScript(c *frame) {
 	c.Bool(s != nil && c.m.Scripting.remember(s))
 }
 
-// TakesLastSlots reports whether the shard will have no slots left after this migration step.
-// Once the step has sealed its slots, the shard no longer owns them.
+// TakesLastSlots reports whether the shard will have no slots left after this migration step. Once
+// the step has sealed its slots (stopped serving them, to hand them over), the shard no longer owns
+// them.
 func (o *Outgoing) TakesLastSlots() bool {
 	return o.m.owned != nil && (*o.m.owned == o.slots || *o.m.owned == SlotSet{})
 }

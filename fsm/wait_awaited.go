@@ -84,6 +84,7 @@ func (a *awaitedKeys) touch(db int, key []byte) {
 func (wt *WaitingClients) touch(db int, key []byte) {
 	wt.waiters.touch(db, key)
 	wt.m.awaited.touch(db, key)
+	// A running cross-shard transaction has its own awaited keys, which stop its later scripts.
 	if b := wt.m.KeyLoans.step; b != nil {
 		b.pipeline.awaited.touch(db, key)
 	}
@@ -95,9 +96,10 @@ func (wt *WaitingClients) touchDB(n int, db *keyspace.DB) {
 	wt.m.awaited.changed = wt.m.awaited.hashes != nil
 }
 
-// interrupted reports whether the entry's remaining operations must not run. It is false while a
-// batch is being skipped because one of its scripts must be retried, so that the skipped operations
-// still get their replies.
+// interrupted reports whether the entry's remaining operations must not run, because an awaited key
+// has changed. There is one exception. After a script that must be retried, the rest of its batch
+// is skipped (ordered.go). interrupted is false meanwhile, so that the skipped operations still get
+// their replies.
 func (e *entryState) interrupted() bool { return e.awaited.changed && !e.ordering.stopped }
 
 // AppendKeyHashes appends the hashes of the keys that the operation names.
@@ -107,7 +109,9 @@ func (o *Op) AppendKeyHashes(dst []KeyHash) []KeyHash {
 }
 
 // Awaited returns the keys of the clients that blocked before the entry at index before was
-// applied. It returns false if clients are blocked on more than limit keys.
+// applied. A pipeline of cross-shard scripts passes the index of its first entry, because a client
+// that blocked later is concurrent with it and need not stop it. Awaited returns false if clients
+// are blocked on more than limit keys.
 func (s *Waiters) Awaited(before uint64, limit int) (hashes []KeyHash, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

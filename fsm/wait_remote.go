@@ -14,7 +14,8 @@ import (
 // notified when its turn comes. Later waiters then wait until its watch is removed, which means
 // that it was served or found nothing.
 //
-// A command can also wait entirely on another node; see Waiter.Elsewhere.
+// The session's own Waiter is in none of these queues if the wait is managed by node/lending, or by
+// a primary on another node. See Waiter.Elsewhere.
 
 // Place is the queue position of a remote command that removes elements.
 type Place struct {
@@ -84,7 +85,8 @@ func (s *Waiters) call(k watchedKey, e *keyspace.Entry, now int64) {
 // placeCommand is a placeholder for the remote command, which is known only where it runs.
 var placeCommand = &Command{}
 
-// leave removes a remote command from its queues, and marks its keys for the next waiters.
+// leave removes a remote command from its queues, and marks its keys as ready, so that the next
+// waiters are considered.
 func (s *Waiters) leave(w *Waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,16 +99,18 @@ func (s *Waiters) leave(w *Waiter) {
 	s.update()
 }
 
-// Elsewhere marks the command as waiting on another node. Only that node knows whether the command
-// is being served, so a request to end the wait is passed to end, which runs under a lock and must
-// not block. Only Finish ends the wait.
+// Elsewhere marks a session's command as waiting outside this node's shards: at the primary to
+// which it was forwarded (node/forward), or in a goroutine that watches several shards
+// (node/lending). Only that party knows whether the command is being served, so a request to end
+// the wait, such as a timeout, is passed to end, which runs under a lock and must not block. Only
+// Finish ends the wait.
 func (w *Waiter) Elsewhere(slot int, timeout int64, end func(End)) {
 	w.set = &Waiters{}
 	w.set.n.Store(1)
 	w.slot, w.wait.Timeout, w.elsewhere, w.state = slot, timeout, end, stateServing
 }
 
-// IsElsewhere reports whether the command waits on another node.
+// IsElsewhere reports whether Elsewhere began the wait.
 func (w *Waiter) IsElsewhere() bool { return w.elsewhere != nil }
 
 // Finish ends a wait that Elsewhere began, either with the reply and the index of the entry that

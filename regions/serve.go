@@ -23,7 +23,16 @@ import (
 // REGIONS CALL then carries all requests, such as heartbeats, forwarded commands, and polls for
 // deltas ("pieces"), which are the replicated writes.
 
-// The kinds of REGIONS CALL.
+// The kinds of REGIONS CALL, each with its request and answer. Some need an explanation:
+//
+//   - callAsk queries the shard of a slot, for example to poll it for deltas.
+//   - callRun and callWatch carry the commands and the WATCH of a client of the other region.
+//   - callAwait tells whether writes have been replicated to this region. A token identifies all
+//     writes that a region had executed at some point (tokens.go).
+//   - callCheck is a health check of this node. The padding exceeds one packet, so that a network
+//     path which loses only large packets fails the check too (node_checks.go).
+//   - callHead runs CHANGES HEAD, which returns the current position in the stream of a change
+//     capture. Only the primary region records changes, so the others ask it (capture_head.go).
 const (
 	callAsk       = "ask"     // u16 slot, pieces.Question -> pieces.Answer
 	callHeartbeat = "greet"   // heartbeat as JSON -> the same
@@ -58,7 +67,10 @@ func (g *inboundLink) Close() error {
 
 const errNotProven = "NOAUTH regions must authenticate with quorate-region-secret, and its value must be the same in both regions"
 
-// serveLink implements REGIONS LINK version nonce-or-proof.
+// serveLink implements REGIONS LINK version nonce-or-proof, which the other region sends twice. The
+// first call exchanges nonces. The second has the caller's proof, an HMAC of both nonces and the
+// TLS session, if any, under the secret. If it is correct, this region replies with its own proof
+// and its ID, which is 0 if it has none yet.
 func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 	secret := r.opt.Config.Current().Region.Secret
 	g, begun := s.Guest().(*inboundLink)
@@ -144,6 +156,7 @@ func serveJSON[R, A any](request []byte, serve func(*R) (*A, error)) ([]byte, er
 // in place of the primary does not wait, so the caller would otherwise spin.
 const minPollTime = 10 * time.Millisecond
 
+// serveAsk implements callAsk. It passes the question to this region's shard for the slot.
 func (r *Regions) serveAsk(request []byte) ([]byte, error) {
 	if len(request) < 2 || binary.BigEndian.Uint16(request) >= hashslot.Count {
 		return nil, pieces.ErrForm
@@ -177,6 +190,9 @@ type joinAnswer struct {
 	ID     stamp.Life    `json:"id"`
 }
 
+// serveJoin implements callJoin. It refuses a server whose feature level is too low for what the
+// database already uses. Only the primary region admits the server, so that IDs are unique. Any
+// other region just returns the membership (Roster).
 func (r *Regions) serveJoin(who *joinRequest) (*joinAnswer, error) {
 	if own := r.opt.Config.Current().DatabaseCount(); who.Databases != own {
 		return nil, fmt.Errorf("the regions have %d databases, but the new region has %d", own, who.Databases)

@@ -261,7 +261,7 @@ func (d *failureDetector) checkQuorum(passed, limit time.Duration) {
 	d.checkQuiescence(passed, limit, answered)
 	others, need := r.voters()
 	links, watched := r.trans.(linkWatcher)
-	limit = r.tolerance()
+	limit = r.tolerance() // Fast failover may shorten the configured limit.
 	for _, s := range others {
 		if d.silent[s.ID] += passed; answered[s.ID] || watched && links.SendingTo(s.ID, s.Address, passed) {
 			d.silent[s.ID] = 0
@@ -277,7 +277,12 @@ func (d *failureDetector) checkQuorum(passed, limit time.Duration) {
 	r.forgetLeader(d.own, d.term)
 }
 
-// checkQuiescence starts or ends quiescence (quiescence.go), and sends a quiescent group's heartbeats.
+// checkQuiescence starts or ends quiescence (quiescence.go), and sends a quiescent group's
+// heartbeats. answered has the members that have responded since the last check.
+//
+// A new entry or a silent member keeps the group active. But a member that has been silent for
+// awayAfter is "away" and is ignored, so that one failed machine does not keep all of its groups
+// active. The learners of a very large group get fewer heartbeats, so their silence does not count.
 func (d *failureDetector) checkQuiescence(passed, limit time.Duration, answered map[raft.ServerID]bool) {
 	r := d.r
 	if r.alone() {

@@ -37,7 +37,8 @@ func (h History) Term() uint64 { return h.g.raft.CurrentTerm() }
 // Committed returns this replica's commit index. On a leader, it covers every acknowledged entry.
 func (h History) Committed() uint64 { return h.g.raft.CommitIndex() }
 
-// HeardPrimaryWithin reports whether this replica has recently heard from another node that leads.
+// HeardPrimaryWithin reports whether this replica has recently heard from another node that leads:
+// within d, plus the longest regular pause between two heartbeats.
 func (h History) HeardPrimaryWithin(d time.Duration) bool {
 	return time.Since(h.g.raft.LastContact()) < d+h.g.beatPause()
 }

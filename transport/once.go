@@ -43,10 +43,10 @@ func (s *Session) once(node *Node, args [][]byte) {
 	case s.tx.watch.group != nil:
 		problem = errOnceWatch
 	case begins:
-	case isFence(inner):
+	case isFence(inner): // FENCE wraps a command too. fence handles both wrappers.
 		s.fence(inner, words, node, args[1])
 		return
-	case inner.Item.Data != nil && inner.Spec.Flags.Has(command.NoMulti):
+	case inner.Item.Data != nil && inner.Spec.Flags.Has(command.NoMulti): // A LEASE write.
 		problem = errOnceLease
 	case inner.Item.Data == nil, inner.Spec.Access() < command.AccessMayWrite, inner == node:
 		problem = errOnceOwn
@@ -127,7 +127,7 @@ type onceHead struct {
 }
 
 // dependsOnNode reports whether replicas may reply differently to a command, so that ONCE cannot
-// store its reply.
+// store its reply. These commands are reads, which ONCE can contain only within MULTI or FENCE.
 func dependsOnNode(n *Node) bool {
 	parent := n.Spec.Parent()
 	return n.Spec.Name == "DUMP" || parent != nil && parent.Name == "OBJECT"

@@ -59,7 +59,7 @@ func answerMonitorPoll(s *Session, args [][]byte) {
 		}
 		w = &watcher{more: make(chan struct{}, 1)}
 		a.byID[id] = w
-		m.n.Add(1)
+		m.n.Add(1) // Sessions report their commands only while this count is positive.
 	}
 	w.asked = time.Now()
 	none := len(w.lines) == 0
@@ -105,6 +105,9 @@ func (a *watchers) show(line []byte) (gone int32) {
 }
 
 // monitorOthers starts polling the other nodes, for as long as this one has monitoring clients.
+// MONITOR calls it before it replies. It first registers with those nodes ("announce") and waits
+// for their answers, so that they already buffer the commands that run between that reply and the
+// first poll.
 func (s *Server) monitorOthers() {
 	if s.opts.Others == nil {
 		return

@@ -26,7 +26,7 @@ func (r *refused) Error() string { return string(r.reply) }
 type part struct {
 	replies [][]byte
 	served  fsm.SlotSet
-	epoch   uint64
+	epoch   uint64 // Identifies the last change to the shard's slots.
 }
 
 // queryShard runs read-only operations as one transaction at one shard.

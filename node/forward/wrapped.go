@@ -30,8 +30,8 @@ func wrappedBroadcast(op *fsm.Op) *fsm.Op {
 }
 
 // refuseWrapped replies with an error and returns true if the first operation of u wraps a command
-// for all shards. shard is the groupNumber of that operation. In cluster mode, such a command
-// concerns only the shard of this node, so it may run there.
+// for all shards. shard is the shard of that operation's keys, as groupNumber returns it. In
+// cluster mode, such a command concerns only the shard of this node, so it may run there.
 func (s *Shards) refuseWrapped(u *fsm.Unit, shard uint32) bool {
 	inner := wrappedBroadcast(&u.Ops[0])
 	if inner == nil || s.fw.opt.Cluster && shard != several && s.fw.Of(shard).Here() != nil {

@@ -21,6 +21,9 @@ import (
 // Each shard reads and watches the keys in one step (a look; see read.go), so no change is missed.
 // It serves a key's local waiters and notifies its remote ones one at a time, in order of arrival
 // (fsm/wait_remote.go).
+//
+// The node has its own queue too, for commands that compete for the same elements (waitQueues).
+// Only the first few in it contact the shards, so that one pushed element does not wake them all.
 
 // blocked is a command that waits for keys of several shards.
 type blocked struct {
@@ -175,6 +178,9 @@ func (b *blocked) queueName() string {
 	return s.String()
 }
 
+// run is the goroutine of a waiting command. Once the command is active in this node's queue, it
+// waits for the keys and runs, and repeats that if another client was faster. It then reports the
+// outcome to the session.
 func (b *blocked) run() {
 	defer b.position.leave()
 	defer func() { b.l.unwatch(b.looks) }()

@@ -41,6 +41,7 @@ func (d delivered) repeats(at Position, from string) bool {
 }
 
 // deliver hands a message to the clients unless they have it, and returns the number of receivers.
+// A message with index 0 comes from no log entry, so no new primary resends it.
 func (in *inbox) deliver(from string, m *message, clients Clients) int64 {
 	if m.at.Index == 0 {
 		return clients.Deliver(m.kind, m.channel, m.payload)
@@ -152,10 +153,16 @@ func (s *sender) receive(batch []byte, handle func(*message) int64) (results []b
 	return results, nil
 }
 
-// serveBatch implements svcBatch.
+// serveBatch implements svcBatch, by which another node sends its messages to this one. Besides
+// messages for clients, a batch may have requests, and notices of a new primary, a resend or a
+// lapse. The response starts with this node's status, which tells the sender whether it still has
+// listeners. The results of the counted messages follow.
 func (h *Hub) serveBatch(_ context.Context, from string, batch []byte) ([]byte, error) {
 	sender := primary{from, (&wire.Reader{Rest: batch}).Number(), h.listener.current().epoch}
 	results, err := h.inbox.sender(from, h.n.Map()).receive(batch, func(m *message) int64 {
+		// note returns true if the shard's primary has restarted and was elected again. It has then
+		// forgotten which nodes were listening and what they missed, so this node assumes a lapse
+		// (primaries.go).
 		if m.fromPrimary() && h.primaries.note(m.at.Group, sender) {
 			h.noteLapse(h.n.ID())
 		}
@@ -170,6 +177,8 @@ func (h *Hub) serveBatch(_ context.Context, from string, batch []byte) ([]byte, 
 		case kindResend:
 			h.inbox.beginResend(from, m.at, h.clients)
 		case kindLapse:
+			// The sender reports a lapse of the named node. If that is another node, this one
+			// passes the report on when that node next announces its status.
 			h.noteLapse(string(m.channel))
 		}
 		return 0

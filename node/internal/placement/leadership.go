@@ -12,6 +12,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file defines Leadership, and tells the other nodes when this one has become a shard's
+// leader, so that they can send clients and commands to it.
+//
+// Other files implement the transfers: on request (failover.go), at shutdown
+// (shutdown_handover.go), back to the node that the slot map prefers (preferred_leader.go), and
+// away from a leader that cannot commit (stalled_leader.go). Such a leader resigns only if other
+// nodes do better in a trial, a timed test of a node's disk and network (trial.go).
+
 // Leadership transfers leaderships: on request, at shutdown, after a failure, and back to the
 // preferred node.
 type Leadership struct {
@@ -21,17 +29,19 @@ type Leadership struct {
 	forwarder *forward.Forwarder
 	health    leadershipHealth
 
-	failover  failover
-	next      successor
-	leaving   atomic.Bool // HandOver has started: accept no leadership.
-	left      atomic.Bool // HandOver has finished: transfer any new leadership.
-	returning returning
-	stuck     atomic.Pointer[stuckReports]
-	comparing atomic.Bool // resignIfUnfit is running trials.
+	failover  failover                     // The FAILOVER in progress.
+	next      successor                    // A learner that must get a vote before it can lead.
+	leaving   atomic.Bool                  // HandOver has started: accept no leadership.
+	left      atomic.Bool                  // HandOver has finished: transfer any new leadership.
+	returning returning                    // Preferred leaders that may get their shards back.
+	stuck     atomic.Pointer[stuckReports] // Reports that requests to this node get no answer.
+	comparing atomic.Bool                  // resignIfUnfit is running trials.
 }
 
 // The methods of other parts that Leadership calls.
 type (
+	// Busy reports whether a shard is migrating slots, which postpones its return to the preferred
+	// leader.
 	leadershipSteps  interface{ Busy(group uint32) bool }
 	leadershipHealth interface {
 		lacksRoom(node string) bool
@@ -49,10 +59,10 @@ func NewLeadership(n core.MapWriter, leaders *core.Leaders,
 // RegisterServices registers this part's handlers on the peer port.
 func (ld *Leadership) RegisterServices() {
 	ld.n.Mux.Handle(core.SvcTrial, ld.serveTrial)
-	ld.n.Mux.HandleInline(core.SvcPadding, servePadding)
+	ld.n.Mux.HandleInline(core.SvcPadding, servePadding) // The large messages of a trial.
 	ld.n.Mux.OnStuck(ld.handleStuck)
 	if !ld.n.ClusterMode() {
-		ld.n.Mux.Handle(core.SvcLead, ld.serveLead)
+		ld.n.Mux.Handle(core.SvcLead, ld.serveLead) // A request to transfer leadership.
 	}
 }
 
@@ -60,7 +70,8 @@ func (ld *Leadership) RegisterServices() {
 const reportAgain = 10 * time.Millisecond
 
 // Announce waits until the shard serves, and then reports this node's leadership to the other nodes
-// and the slot map. ctx ends when leadership is lost.
+// and the slot map. The nodes are told directly because the slot map can lag: the leader of the
+// group that stores it may have failed too. ctx ends when leadership is lost.
 func (ld *Leadership) Announce(ctx context.Context, g *store.Group) {
 	ld.n.WaitUntil(ctx, func() bool { return g.Serving() != 0 })
 	term := g.Serving()

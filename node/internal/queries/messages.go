@@ -28,18 +28,21 @@ const (
 	Hybrid    Kind = 'h' // Likewise.
 	info      Kind = 'i' // search.Info as JSON.
 	tagValues Kind = 't' // A list of strings.
-	deleteAll Kind = 'd' // One byte if documents may be left.
+	deleteAll Kind = 'd' // For FT.DROPINDEX DD. One byte if documents may be left.
 )
 
 // A question is the request of core.SvcQuery, after the number of the shard.
 type question struct {
 	store.IndexRef
 	kind     Kind
-	waitMs   int
+	waitMs   int // How long the shard may wait for the index to become readable.
 	settings request.Settings
 	args     []string
 
-	wantsStatistics bool // Requests statistics instead of rows.
+	// Some scores depend on all documents of the index, including those in other shards. Such a
+	// query takes two rounds. The first sets wantsStatistics, and gets each shard's
+	// search.Statistics instead of rows. The second sends their sum in statistics.
+	wantsStatistics bool
 	statistics      []byte
 }
 

@@ -24,17 +24,26 @@ import (
 // request asks a primary to run a step, and then for the status of a restore.
 type request struct {
 	id   uint64
-	step byte // Zero for none.
+	step byte // Zero asks only for the status.
 	data []byte
 }
 
 const (
-	stageStep  = 's' // The data is an fsm.StageMessage.
-	switchStep = 'c' // Commits a restore of one shard. The data is verdict.trim.
-	mergeStep  = 'm' // The data is for fsm.MergeHidden.
-	diskStep   = 'd' // Asks any replica for disk space. A size replaces the ID; see checkDisks.
+	// stageStep begins, extends or aborts the staged data. The data is an fsm.StageMessage.
+	stageStep = 's'
+	// switchStep commits a restore if there is only one shard. With several, Commit runs a
+	// cross-shard transaction instead. The data is a flag (verdict.trim) that tells the shard to
+	// empty the streams of change captures, because the backup would not fit otherwise.
+	switchStep = 'c'
+	// mergeStep adds internal metadata to the live data. The data is for fsm.MergeHidden.
+	mergeStep = 'm'
+	// diskStep asks any replica whether it has the disk space for the staged data to grow to a
+	// size, which replaces the ID. See checkDisks.
+	diskStep = 'd'
 )
 
+// answer is the primary's response to a request. Refusal is the error reply for the client if the
+// step was refused.
 type answer struct {
 	staging.Status
 	Refusal string `json:"refusal,omitempty"`
@@ -45,6 +54,7 @@ const noSpace = "too little disk space to stage the data: free some, or run FLUS
 // requestTimeout is longer than an operation waits for a key lock.
 const requestTimeout = 8 * time.Second
 
+// ask sends a request to a shard's primary. The text of an error is the reply for the client.
 func (r *Restores) ask(ctx context.Context, shard uint32, req request) (staging.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -104,6 +114,7 @@ func (r *Restores) serve(_ context.Context, _ string, body []byte) ([]byte, erro
 		a.Refusal = "" // The restore is committed, even if this step came too late.
 	}
 	if step == 0 {
+		// Commit asks for the status first, to check that the staged data fits into memory.
 		a.Capacity = r.capacity()
 	}
 	return json.Marshal(a)

@@ -53,8 +53,8 @@ func (p *PubSub) SpreadShard(slot int, channel, payload []byte) error {
 	}, channel, payload)
 }
 
-// Followed returns the local replicas of the shards of this node's primary. Their data may be
-// stale.
+// Followed returns the local replicas of the shards of this node's primary, from which a node in
+// the replica role answers commands without keys. Their data may be stale.
 func (p *PubSub) Followed() (all []*store.Group) {
 	groups := p.n.Groups()
 	for _, id := range p.toFollow() {

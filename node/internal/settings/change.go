@@ -29,6 +29,7 @@ func (st *Settings) CheckSettings(ctx context.Context, values map[string][]byte)
 	defer cancel()
 	return st.askOthers(ctx, func(ctx context.Context, other *slots.Node) error {
 		err := st.n.Call(ctx, other.ID, other.PeerAddr(), core.SvcCheckSettings, values, nil)
+		// Refused means that the request did not reach its handler, so the values were not judged.
 		if remote := (*peer.RemoteError)(nil); errors.As(err, &remote) && !remote.Refused {
 			return fmt.Errorf("node %s: %w", other.Addr(), err)
 		}
@@ -145,6 +146,9 @@ func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string)
 			if err == nil {
 				return nil
 			}
+			// The client is a manager that a newer one has superseded (slots/operator_term.go).
+			// That reply states that nothing was changed, which is certain only if no earlier
+			// attempt may have reached a log.
 			if stale := slots.StaleTerm(err); stale != nil && !sent {
 				return stale
 			}

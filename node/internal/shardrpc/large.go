@@ -12,9 +12,10 @@ import (
 )
 
 // Forwarded commands, cross-shard transactions and their replies can be too large for one frame
-// between nodes. A message that exceeds one piece (PieceBytes) therefore travels in several calls.
-// The caller fetches the pieces of an answer, and sends those of a request before the request's
-// number. A transfer has no deadline while it advances.
+// between nodes. A message that exceeds one piece (PieceBytes) therefore travels in several calls,
+// under a number that identifies it. The caller fetches the pieces of an answer. For a request, it
+// first sends the pieces, and then makes the call with the number in place of the request. A
+// transfer has no deadline while it advances.
 //
 // Packages forward and lending each encode their own headers for the pieces. Splitting frames in
 // package peer would be more uniform, but nodes of earlier releases expect those two formats.
