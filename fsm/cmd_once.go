@@ -143,6 +143,9 @@ func once(c *frame) {
 		c.Error(call.ErrSyntax) // Sessions report more specific errors.
 		return
 	}
+	// Each key must be in this shard, or have been sent here for a cross-shard transaction
+	// ("borrowed"). Sent keys are looked up by database, so a key that is not found in the client's
+	// database causes a second check of all keys, each in the database in which it is used.
 	for _, k := range keys {
 		borrowed := c.Rules().Has(rules.OnceAcross) && c.m.KeyLoans.step.has(c.DB, c.Args[k])
 		if !borrowed && !c.m.serves(int(hashslot.Of(c.Args[k]))) {
@@ -207,7 +210,8 @@ func onceName(args [][]byte) []byte {
 	return replyKey(hashslot.Of(args[keys[0]]), &o)
 }
 
-// digest returns a hash of the database and the commands, which detects the reuse of an ID.
+// digest returns a hash of the database and the commands, which detects the reuse of an ID. It
+// omits the lease token of FENCE, because a client may acquire its lease again before it retries.
 //
 // It is the same for a command and for a transaction of only that command. A client that uses one
 // ID for both gets the stored reply in the form of the first. The hash cannot change, because

@@ -38,7 +38,8 @@ func MergeLibraries(codes []string) (kept, omitted []string) {
 }
 
 // fileLibraries returns the libraries for a file. The shard that serves slot 0 (CatalogSlot) takes
-// precedence, and shards without slots count only if there are no others.
+// precedence, and shards without slots count only if there are no others. parts are the snapshots
+// of local shards, and fetched the files of shards on other nodes.
 func fileLibraries(parts []SnapshotPart, fetched []*FetchedPart) []string {
 	var serving, emptied [][]string
 	add := func(slots *SlotSet, codes []string) {

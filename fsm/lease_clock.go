@@ -20,8 +20,15 @@ import (
 //
 //	#leaseclock <origin> <reading>
 //
-// The counter advances by the difference from the previous entry's reading, if that has the same
-// origin. It therefore never advances by more than the real time since any earlier entry was built.
+// The origin is a random number that identifies that clock. The counter advances by the difference
+// from the previous entry's reading, if that has the same origin. It therefore never advances by
+// more than the real time since any earlier entry was built.
+//
+// A lease's deadline is stored in its "mark", a hidden key that is part of the replicated state. An
+// index in memory has a record for each mark, and finds the next deadline (lease.go). A lease
+// counts down only in the shard that has authority over it: the shard serves its slot, and belongs
+// to a region that writes its key. Each shard has its own counter, so a deadline means nothing in
+// another, and a shard that gains authority grants the full TTL again.
 //
 // Leases expire at the end of an entry. At its start, an expiry would invalidate what the proposer
 // has decided about WATCH, and let the entry's commands overtake waiting clients.
@@ -92,12 +99,14 @@ func (l Leases) setDeadline(r *lease.Record, deadline int64) {
 	if e := ks.DB(keyspace.Aside).Find(slot, lease.AppendMarkName(name[:0], r.DB, slot, []byte(r.Name))); e != nil {
 		ks.Overwrite(keyspace.Aside, slot, e, r.Mark.Append(value[:0]))
 	}
+	// Overwrite has listed the mark as differing from the index, but the record is already current.
 	l.stale = l.stale[:known]
 }
 
 // endEntry expires leases. It first starts the countdowns of those over which the shard has
 // authority (Leases.decides), and stops the others. That is not done earlier, because one change of
-// slots can take several operations.
+// slots can take several operations. It checks the leases that are new in the index (arrived), or
+// all of them if the shard's slots or role have changed (reviewAll).
 func (l Leases) endEntry() {
 	if l.reviewAll {
 		for r := range l.index.All() {
@@ -126,6 +135,8 @@ func (l Leases) endEntry() {
 	}
 }
 
+// review stops a lease's countdown if the shard has no authority over it. Otherwise it starts the
+// countdown with the full TTL, unless that is already running.
 func (l Leases) review(r *lease.Record) {
 	switch {
 	case !r.IsLease():

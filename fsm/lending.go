@@ -16,7 +16,13 @@ import (
 // the commands and returns the new values in write-backs.
 //
 // This file has the participant's side, and lending_coordinator.go has the other. In names, to
-// "lend" a key is to lock and transfer it, and a "loan" is a lock set.
+// "lend" a key is to lock and transfer it, and a "loan" is a lock set. The log has the internal
+// commands #lend, #part and #back for these steps; lending_steps.go gives their formats.
+//
+// To avoid copying a large value, a participant may send only a part of it, or nothing (Offer). The
+// write-back then has commands for the participant to run, instead of a new value. Such commands,
+// and all other metadata in either direction, travel as "notes": extra hidden keys in the list of
+// transferred keys (noteFor).
 //
 // A locked key stays in the keyspace with its old value. The proposer delays conflicting commands
 // (store/participant_queue.go). The key's expiry moves into its lock, so that it neither expires nor
@@ -32,7 +38,7 @@ type KeyLoans struct {
 
 	returning *lockSet // The set whose write-back is running commands, or nil.
 
-	staged []*stagedValue    // See lending_large.go.
+	staged []*stagedValue    // Large values that arrive in parts; see lending_large.go.
 	loaded []*keyspace.Value // Large values from a snapshot, until parseStaged assigns them.
 
 	coordinatorState
@@ -162,8 +168,9 @@ func (l *KeyLoans) HiddenUntil(index uint64) bool {
 	return l.all != nil || len(l.locks) > 0 && slices.ContainsFunc(l.locks, func(lo *lockSet) bool { return lo.hides && lo.number <= index })
 }
 
-// TakeMade reports, once, that there are new locks, pending write-backs, decisions or staged
-// values.
+// TakeMade reports, once, that there are new locks, pending write-backs, decided transactions or
+// staged values. All of these must be resolved or discarded later, so package store checks after
+// each entry whether to wake its background work.
 func (l *KeyLoans) TakeMade() bool {
 	made := l.newWork
 	l.newWork = false
@@ -211,6 +218,8 @@ func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusal
 			l.m.recordAccess(&keys[i], l.m.now)
 		}
 	}
+	// Add the notes: what change captures (CHANGES CREATE) need, which values have stayed here and
+	// what the shard refuses, and the keys that values refer to but that are not locked yet.
 	if l.m.captures.inUse() {
 		l.m.Captures().annotate(&lent, offers)
 	}
@@ -252,7 +261,8 @@ func (l *KeyLoans) HidesWatched(w *Watch) bool {
 }
 
 // AheadOfTime reports whether a watched key was seen as expired, but has not expired by the shard's
-// committed time. A later primary with a slower clock could revive it.
+// committed time. A later primary with a slower clock could revive it, so the caller commits the
+// current time before it reports whether the watched keys are unchanged.
 func (l *KeyLoans) AheadOfTime(w *Watch) bool {
 	for k, expired := range w.keys {
 		if e := l.m.ks.DB(k.db).Find(hashslot.Of([]byte(k.key)), []byte(k.key)); expired && e != nil && e.ExpireAt() > l.m.now {
@@ -265,13 +275,15 @@ func (l *KeyLoans) AheadOfTime(w *Watch) bool {
 // Loans calls visit for the lock set of each transaction, oldest first.
 func (l *KeyLoans) Loans(visit func(OpenLoan)) {
 	for _, lo := range l.locks {
-		if lo.tx.ID != loadingLock { // No transaction can end that one.
+		if lo.tx.ID != loadingLock { // That is a restore's lock, which no transaction can end.
 			visit(OpenLoan{Tx: lo.tx, Number: lo.number})
 		}
 	}
 }
 
-// lend implements a transaction that begins with #lend. It locks all of the keys or none.
+// lend implements a transaction that begins with #lend. Each further operation names a key, or
+// switches between write and read locks for the next keys. It locks all of the keys, or none if one
+// is already locked or is not served here.
 func (l *KeyLoans) lend(tx []Op) {
 	t, err := parseTx(tx[0].Args[1:])
 	if err != nil || l.lockSetOf(t.ID) != nil {
@@ -339,8 +351,9 @@ func (l *KeyLoans) enter(lo *lockSet, k *lockedKey) {
 	}
 }
 
-// applyWriteBack implements a transaction that begins with #back. It stores the new values and
-// releases the locks. If parts of the values are missing, it keeps the locks and returns false.
+// applyWriteBack implements a transaction that begins with #back. It runs the write-back's
+// commands, stores the new values and releases the locks. If parts of the values are missing, it
+// keeps the locks and returns false.
 //
 // If the lock number does not match, it only releases the locks. The transaction then did not
 // commit with them: it was aborted (number 0), or a late duplicate of #lend has locked the keys
@@ -356,25 +369,29 @@ func (l *KeyLoans) applyWriteBack(tx []Op, reply *resp.Writer, seed *Rand) bool 
 		return true
 	}
 	if l.m.captures.inUse() || l.m.level.Has(rules.Delegation) {
-		l.m.Captures().unlocking(lo)
+		l.m.Captures().unlocking(lo) // Resumes the expiry of hash fields.
 	}
-	back := map[*lockedKey]bool{}
+	back := map[*lockedKey]bool{} // The keys whose suspended expiry needs no restoring at the end.
+	// If the transaction replicates one of another region, these are its changes to this shard's
+	// slots. They are applied last, after the keys are unlocked (region_bundles.go).
 	var bundled [][]byte
 	if number == lo.number || number != 0 && planted.On(planted.OtherLoanReturned) {
 		changed := make([]HeldKey, len(tx)-1)
 		for i := range changed {
 			changed[i] = heldBy(&tx[1+i])
 		}
-		if len(tx[0].Args) > 3 {
+		if len(tx[0].Args) > 3 { // The write-back has arrived in #part entries of this total size.
 			if string(tx[0].Args[3]) != strconv.Itoa(len(lo.parts)) {
 				return false
 			}
 			changed, _, _ = ParseHeldKeys(lo.parts) // AppendHeldKeys has encoded them.
 		}
+		// Large values have been staged by earlier entries, and have only a placeholder here.
 		if !l.fillPlaceholders(id, changed) {
 			return false
 		}
 		bundled = notesIn(changed, bundleName)
+		// Change captures must deliver later changes of these keys after the transaction's.
 		l.m.Captures().hearNotes(changed)
 		effects, mark := len(l.m.region.effects.all), len(reply.Buf)
 		for _, note := range notesIn(changed, commandsName) {
@@ -385,6 +402,7 @@ func (l *KeyLoans) applyWriteBack(tx []Op, reply *resp.Writer, seed *Rand) bool 
 			l.runSent(lo, note, reply, seed)
 		}
 		l.putAll(lo, changed, back)
+		// Tag the changes, so that other regions apply them with the rest of the transaction.
 		Region{l.m}.bindWriteBack(effects, changed)
 		if reply.Overflows(mark) {
 			reply.Refuse(mark, errNoReply)
@@ -493,7 +511,7 @@ func (l *KeyLoans) put(h *HeldKey, quiet bool) {
 		return
 	}
 	if quiet {
-		m.mix(h.Key) // as modified does: the digest does not depend on the note
+		m.mix(h.Key) // As in modified, so that the digest does not depend on quiet.
 		m.changed++
 		m.Waiting.watches.touchLooks(h.DB, h.Key, true)
 		m.Waiting.waiters.touch(h.DB, h.Key)

@@ -17,6 +17,11 @@ import (
 // It is usually available, because it shares the slot of that value. If it is locked or in another
 // shard, the write requests it as a script does (undeclared_keys.go).
 //
+// For a key of another shard, the retry is a cross-shard transaction: that shard locks the key and
+// sends its value. To avoid copying a long series, a command can request only an "excerpt": the
+// elements from a given time on, described by extents. A changed excerpt cannot replace the value,
+// so the key's shard later repeats each change as a command.
+//
 // Treating these writes like scripts in all respects would be simpler, but the shards could then no
 // longer run their parts of a pipeline in parallel.
 //
@@ -26,6 +31,8 @@ import (
 // relinkers holds call.Family.Relink for each type. Only initialization changes it.
 var relinkers = map[*keyspace.ObjectType]func(c *WriteCall, from, to []byte) bool{}
 
+// Relink lets a value of type t update its links before RENAME moves it. If it returns false, it
+// has written an error reply.
 func (h callHost) Relink(t *keyspace.ObjectType, from, to []byte) bool {
 	return relinkers[t](&h.f.WriteCall, from, to)
 }
@@ -43,7 +50,7 @@ func (m *Machine) renamesLinked(op *Op) bool {
 			return false
 		}
 		e := m.ks.DB(op.DB).Find(hashslot.Of(args[1]), args[1])
-		return e != nil && e.RefuseMove(args[1]) != ""
+		return e != nil && e.RefuseMove(args[1]) != "" // MOVE refuses exactly the values with links.
 	})
 }
 
@@ -85,8 +92,13 @@ func changesLinks(c *Command, _ [][]byte) bool { return c.WritesLinks }
 // or in an entry that lets scripts use undeclared keys of other shards.
 func (m *Machine) mayLackLinks() bool { return m.KeyLoans.step != nil || m.Scripting.spread(true) }
 
+// AcquireLinked reports whether a linked key is available with its whole value, and otherwise
+// requests it. A command calls it before it looks the key up, and fails if the result is false.
 func (h callHost) AcquireLinked(key []byte) bool { return h.acquire(key, nil) }
 
+// AcquireNewest is like AcquireLinked, but an excerpt that starts at the time from suffices. If ok
+// is true and whole is false, the key holds an excerpt. That may stem from an earlier request, so
+// the command must check that it reaches back far enough, and otherwise call AcquireLinked.
 func (h callHost) AcquireNewest(key []byte, from int64) (whole, ok bool) {
 	if !h.f.m.runs.Has(rules.Delegation) || h.f.m.KeyLoans.here(h.f.DB, key, true) {
 		return true, h.AcquireLinked(key)
@@ -94,17 +106,20 @@ func (h callHost) AcquireNewest(key []byte, from int64) (whole, ok bool) {
 	return h.f.m.KeyLoans.step.sent(h.f.DB, key) != sendsExcerpt, h.acquire(key, call.Since(uint64(max(from, 0))))
 }
 
+// RepeatAtOwner follows each change to a key that another shard has sent. If that was an excerpt,
+// the command args is queued for that shard, which runs it on the whole value after the commit.
 func (h callHost) RepeatAtOwner(key []byte, args [][]byte) {
 	if b, db := h.f.m.KeyLoans.step, h.f.DB; b.sent(db, key) == sendsExcerpt {
 		b.repeat(b.keys[watchedKey{db, string(key)}].participant, db, args)
 	}
 }
 
-// acquire reports whether a linked key is available, and otherwise requests it. With extents, it
-// suffices if the key's shard sends only those elements of the value (an "excerpt").
+// acquire reports whether a linked key is available. With extents, an excerpt suffices. Under a
+// savepoint, it saves an available key for a rollback. It adds an unavailable one to the wanted
+// keys if a retry is possible, which causes the rollback and the retry.
 func (h callHost) acquire(key []byte, extents []Extent) bool {
 	m, db := h.f.m, h.f.DB
-	if d := m.Scripting.dryRun; d != nil {
+	if d := m.Scripting.dryRun; d != nil { // A trial run to discover keys fetches them on demand.
 		return d.fetch(m, db, key, true)
 	}
 	b, here := m.KeyLoans.step, m.KeyLoans.here(db, key, true)
@@ -125,7 +140,8 @@ func (h callHost) acquire(key []byte, extents []Extent) bool {
 	return here
 }
 
-// Widen merges another request for a linked key into k. Nil extents request the whole value.
+// Widen merges another request for a linked key into k, by keeping the earlier start time. Nil
+// extents request the whole value.
 func (k *NeededKey) Widen(extents []Extent) {
 	if k.Extents != nil && (extents == nil || extents[0].After.MS < k.Extents[0].After.MS) {
 		k.Extents = extents

@@ -16,6 +16,11 @@ import (
 // saved before the first command that may change it, and notifications are held back until the
 // operation ends.
 //
+// A script can also lack "answers": results that this shard cannot compute, such as those of KEYS
+// over all shards, or of PUBSUB, which depends on a node's clients. The script continues so as to
+// reveal everything that it lacks, and that is collected in wanted. It is then rolled back, and its
+// sender retries it with the keys and answers.
+//
 // If one of several batched cross-shard transactions (lending_batch.go) lacks keys, the later
 // ones still run on its result, and are then rolled back too. Each thereby discovers the keys that
 // it needs after its predecessors. Otherwise, workers that take jobs from one list would advance
@@ -24,18 +29,20 @@ import (
 // Refusing the script at its first unavailable key would usually suffice. However, a script that
 // has already written would be left half done, which Redis clients do not expect.
 type savepoint struct {
-	wanted      wantedKeys
-	keys        keyspace.Savepoint
-	held        attempt // The notifications that are held back.
-	feed        feed    // A copy of the feed. Only the lengths of its buffers are used.
+	wanted wantedKeys
+	keys   keyspace.Savepoint
+	held   attempt // The notifications that are held back.
+	feed   feed    // A copy of the command feed for Redis replicas, for its buffer lengths.
+	// deltas has the lengths of the buffers that collect the entry's changes for other regions.
 	deltas      struct{ effects, bytes int }
 	stats       struct{ changed, hits, misses int64 }
 	transferred []bool // Which keys from other shards had already changed.
 
-	retained retention
+	retained retention // Estimates the memory that the saved keys take.
 
 	everywhere bool // The operation has locked all keys.
 
+	// These restore what a cross-shard transaction has collected for the other shards.
 	commands  [][]byte // A shallow copy of runningTx.commands.
 	recreated int      // The length of runningTx.recreated.
 }
@@ -107,12 +114,15 @@ func (m *Machine) runWithRollback(reply *resp.Writer, noMemory string, step func
 		reply.Error(noMemory)
 		return Result{Status: Refused}
 	}
+	// If the sender has asked for it, skip the rest of its batch, which would overtake the retry.
 	m.ordering.stop(StopOnWants)
 	return s.wanted.request(reply)
 }
 
+// beginSavepoint opens a savepoint, and records the current state apart from the keys.
 func (m *Machine) beginSavepoint() *savepoint {
 	s := &savepoint{everywhere: m.KeyLoans.step.everywhere()}
+	// Where scripts cannot request keys, they can still request the answers to PUBSUB and COMMAND.
 	s.wanted.queriesOnly = !m.Scripting.spread(true)
 	s.stats.changed, s.stats.hits, s.stats.misses = m.changed, m.hits, m.misses
 	if m.feed != nil {

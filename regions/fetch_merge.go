@@ -20,7 +20,10 @@ import (
 //
 // When several regions write, a shard fetches from each other region only the deltas that this
 // source wrote itself. Writes of ended incarnations and of unreachable regions arrive indirectly,
-// in slot copies from any region that has them.
+// in slot copies from any region that has them. Each shard of a source is read by its own stream.
+//
+// Regions compare a slot by its version vector (stamp.Vector). For each incarnation, that has the
+// timestamp of the last write that the slot has received, and the number of those writes.
 
 const (
 	// indirectInterval is how often a source is checked for writes of third regions.
@@ -29,7 +32,9 @@ const (
 	slotsAtOnce = 256
 )
 
-// runAll fetches from all other regions.
+// runAll fetches from all other regions until ctx ends. Meanwhile it deletes the expired keys that
+// no region can have renewed (expiry.go). If this region writes, it also runs sweep until that has
+// succeeded once.
 func (f *fetcher) runAll(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, m := range f.state.Others() {
@@ -49,9 +54,10 @@ func (f *fetcher) runAll(ctx context.Context) {
 	wg.Wait()
 }
 
-// sweep cleans up the CRDT state for which this region is responsible, but which normal processing
-// has not visited: state left by ended incarnations, and state that arrived while this region was
-// not writing. See fsm.Region.Untidy.
+// sweep removes obsolete conflict resolution (CRDT) metadata, such as the deadline of a deleted
+// hash field. That is the task of the region that wrote it, or of its successor, and normally
+// happens during a merge. sweep finds what no merge has cleaned up: metadata left by ended
+// incarnations, and metadata that arrived while this region was not writing. See fsm.Region.Untidy.
 func (f *fetcher) sweep(ctx context.Context) error {
 	for slots := range slices.Chunk(slices.Collect(f.slots.All()), slotsAtOnce/4) {
 		in := fsm.NewArrival(f.state.epoch(), 0, 0)
@@ -107,8 +113,15 @@ func (s *stream) removeIfForked(err error) error {
 	return errors.Join(err, failed)
 }
 
-// wantsMerged reports whether c has writes that the local slot, with vector own, lacks. It also
-// detects whether either region has lost writes of its own.
+// wantsMerged decides whether a slot must be copied: it reports whether the source's version c has
+// writes that the local slot, with vector own, lacks. It also detects whether either region has
+// lost writes of its own, for example in a restore from a backup:
+//
+//   - If the source's last write is newer than the last one received from it, but its count of
+//     writes is no higher, it has lost some and has continued to write. It is removed.
+//   - If its last write is older, a heartbeat asks the source to check its slot against own.
+//   - If it has writes of this region that the local slot lacks, this region checks itself, and
+//     stops writing if the loss is confirmed.
 func (s *stream) wantsMerged(ctx context.Context, c *pieces.Copy, own stamp.Vector) (bool, error) {
 	theirs, ofThem := c.Vector.Of(s.from.Life), own.Of(s.from.Life)
 	switch {
@@ -128,7 +141,8 @@ func (s *stream) wantsMerged(ctx context.Context, c *pieces.Copy, own stamp.Vect
 }
 
 // checkIndirect schedules a copy of each slot in which the source has more writes of an incarnation
-// whose deltas do not arrive directly.
+// whose deltas do not arrive directly. It fetches the slots' vectors only if the totals over all
+// slots, which come with heartbeats, show that the source has more of those writes.
 func (s *stream) checkIndirect(ctx context.Context) error {
 	if time.Since(s.indirectChecked) < indirectInterval {
 		return nil

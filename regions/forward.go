@@ -20,6 +20,13 @@ import (
 // forwards one to a shard's primary, including the user's ACL. A pipeline therefore costs one round
 // trip. The reply is delayed until the writes have been replicated back, because applications write
 // on one connection and read on another.
+//
+// For that, the other region's response has "marks": the version vectors that the local slots must
+// reach to include the writes. If they take too long to arrive, the reply is sent anyway, and the
+// writes become "pending". This region's nodes then remember the marks, and reads of those slots
+// wait or are forwarded until the writes have arrived (pending.go).
+//
+// A link is an authenticated connection to a node of another region. Links are taken from a pool.
 
 const (
 	// arrivalTimeout limits that delay. After a timeout, the region counts as lagging for lateFor:
@@ -109,7 +116,8 @@ func (t *forwarder) hold(w *fsm.Watch, l *link, keys ...[]byte) {
 	t.watched.Store(int32(len(t.held)))
 }
 
-// connect returns a link to a primary region, or a notRun error.
+// connect returns a link to a primary region, or a notRun error, which tells the client that
+// nothing was executed.
 func (t *forwarder) connect(ctx context.Context, s *state, id stamp.Life) (*link, error) {
 	switch home := t.heartbeats.of(id); {
 	case s.Out:
@@ -182,7 +190,7 @@ func (t *forwarder) do(s *state, home stamp.Life, u *fsm.Unit) error {
 		// The keys are not watched in that region, or no longer. They may have changed, so the
 		// transaction is aborted.
 		u.Reply.NullArray()
-		u.Ran = min(1, len(u.Ops)-1)
+		u.Ran = min(1, len(u.Ops)-1) // Only the first operation has run. Zero stands for all.
 		return nil
 	case l == nil:
 		if l, err = t.connect(t.ctx, s, home); err != nil {
@@ -207,6 +215,7 @@ func (t *forwarder) send(s *state, l *link, u *fsm.Unit) error {
 	if first := t.membership.server.First(); s.Merges && first != nil && u.Scripts() {
 		first.View(func(m *fsm.Machine) { fsm.RegionOf(m).WithScripts(sent.Ops) })
 	}
+	// A link has at most one watch, so the other region ignores its number.
 	request := fsm.AppendForward(nil, sent, func(*fsm.Watch) (uint64, bool) { return 1, true })
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
@@ -238,8 +247,7 @@ func (t *forwarder) send(s *state, l *link, u *fsm.Unit) error {
 }
 
 // awaitOrDefer returns when this region has the writes of a batch, or has recorded them as pending.
-// m has their marks: the version vectors that the local slots must reach. For a FLUSHALL in a
-// region of release 0.6.0, it also returns after a timeout.
+// m has their marks. For a FLUSHALL in a region of release 0.6.0, it also returns after a timeout.
 func (t *forwarder) awaitOrDefer(m marks, u *fsm.Unit) {
 	if !slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return op.Stewarded() }) && len(m.writes) > 0 {
 		// The sum of all vectors (m.writes) normally comes only with a change to the function
@@ -301,8 +309,9 @@ func (t *forwarder) guard(l *link, u *fsm.Unit, end func()) (done func() (withdr
 	}
 }
 
-// withoutHooks runs the Before hooks of ops, and returns copies without hooks for forwarding. With
-// client-side caching, invalidations come from this region when the replicated changes arrive.
+// withoutHooks runs the Before hooks of ops, and returns copies without hooks for forwarding. Those
+// hooks register the keys that a client reads for CLIENT TRACKING. They run here, because the
+// invalidations come from this region when the replicated changes arrive.
 func withoutHooks(ops []fsm.Op) []fsm.Op {
 	ops = slices.Clone(ops)
 	for i := range ops {

@@ -20,7 +20,8 @@ import (
 // is not suitable: a single-node server has none, and the membership must be recovered together
 // with the data.
 
-// state is an immutable snapshot of this region's membership. Each change increments the epoch.
+// state is an immutable snapshot of the membership as this region knows it, and of the part that
+// every shard stores (standing). Each change increments the epoch.
 type state struct {
 	roster.Region
 	standing fsm.Standing
@@ -161,7 +162,8 @@ func (l *membershipStore) replace(edit func(*roster.Region) error) (*state, erro
 }
 
 // standingOf returns the part of membership r that every shard stores. before is the state that r
-// replaces. fsm.Standing documents the fields.
+// replaces. fsm.Standing documents the fields. The view is a hash of who may write which keys, and
+// regions replicate from each other only while their views are equal.
 func standingOf(r *roster.Region, before *state) fsm.Standing {
 	s := fsm.Standing{Epoch: before.epoch() + 1}
 	if r.ID == 0 {
@@ -171,10 +173,11 @@ func standingOf(r *roster.Region, before *state) fsm.Standing {
 	if r.Merges {
 		s.Homes = homesOf(r)
 	}
+	// Since changes only when the region joins anew, which voids its slots' version vectors.
 	if before.hasRegions() && before.Database == r.Database && before.ID == r.ID {
 		s.Since = before.standing.Since
 	}
-	if r.First {
+	if r.First { // The data from before there were regions counts as this region's first write.
 		s.Base = stamp.First(r.ID)
 	}
 	if r.Out { // A removed region's view must not match that of the members.

@@ -17,8 +17,16 @@ import (
 // region's writes that it depends on, or for an earlier delta of its slot (release.go). Other slots
 // proceed meanwhile. The buffer is not persisted: the next primary fetches the deltas again. Safe
 // for concurrent use.
+//
+// The deltas of a transaction share a tag (pieces.Bond), and may be in the buffers of several local
+// shards. Each buffer therefore publishes its contents, so that one shard can collect the parts and
+// apply them atomically. A part may never arrive, because a full copy of its slot has replaced it.
+// Fetching is counted in rounds to detect that: a part that is still missing after a full round in
+// every shard will not come. The other parts then lose their tag, and are applied on their own.
 type reorderBuffer struct {
-	g           *store.Group
+	g *store.Group
+	// view and since identify the region membership and the shard's set of slots for which the
+	// deltas were fetched. The published contents are ignored once either has changed.
 	view, since uint64
 	base        uint64        // Added to published round numbers, to make them unique to this buffer.
 	wake        chan struct{} // Signals new deltas. Capacity 1.
@@ -53,8 +61,8 @@ type queue struct {
 type heldDelta struct {
 	pieces.Piece
 	life    stamp.Life // The source incarnation.
-	number  uint64
-	arrived time.Time // On the current stream; see waitHistory for earlier ones.
+	number  uint64     // Its position among all deltas added to the queue, starting at 1.
+	arrived time.Time  // On the current stream; see waitHistory for earlier ones.
 	waitHistory
 
 	blocked    time.Time     // When it was last found behind an incomplete transaction, or zero.
@@ -104,7 +112,8 @@ func (r *reorderBuffer) end(q *queue) {
 	r.publish()
 }
 
-// add buffers deltas. Those that have been dropped too often lose their tags (dropped.go).
+// add buffers deltas. Those that restarting streams have dropped too often lose their tags, or
+// their slots would make no progress until the restarts end (dropped.go).
 func (r *reorderBuffer) add(q *queue, some []*pieces.Piece) {
 	if len(some) == 0 {
 		return
@@ -161,7 +170,8 @@ func (r *reorderBuffer) finish(q *queue, round uint64) {
 }
 
 // afterApplied calls say once all deltas now in q have been applied. It omits the call if a delta
-// is dropped first, or if a later callback waits for the same deltas.
+// is dropped first, or if a later callback waits for the same deltas. Streams report their
+// replication progress this way, which must not count deltas that are only buffered.
 func (r *reorderBuffer) afterApplied(q *queue, say func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -188,8 +198,9 @@ func (r *reorderBuffer) all() (all []*heldDelta) {
 	return all
 }
 
-// remove deletes the applied (taken) deltas, and runs the callbacks that are due. For a lost delta,
-// it drops all of the queue's deltas for that slot, and marks the slot for a full copy.
+// remove deletes the applied (taken) deltas, and runs the callbacks that are due. A delta is lost
+// if it has waited too long or could not be applied. remove then drops all of the queue's deltas
+// for that slot, and marks the slot for a full copy.
 func (r *reorderBuffer) remove(taken, lost func(*heldDelta) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -237,8 +248,8 @@ func (r *reorderBuffer) close() {
 	r.g.View(func(m *fsm.Machine) { fsm.RegionOf(m).Holds(nil) })
 }
 
-// publish gives the state machine a snapshot of the buffer, with which it answers pieces.Held
-// queries. The caller holds mu.
+// publish gives the state machine a snapshot of the buffer and its rounds, with which it answers
+// the shards that collect transactions (pieces.Held). The caller holds mu.
 func (r *reorderBuffer) publish() {
 	if r.closed {
 		return

@@ -13,7 +13,9 @@ import (
 // locally if they have none. The region membership assigns primary regions by key pattern. Shards
 // refuse a write whose route is outdated. A read of keys that a pattern assigns to a region must be
 // linearizable, so it is valid only if the membership is unchanged afterwards. That check suffices
-// because a new primary region waits for all shards, including the one that stores the membership.
+// because a new primary region writes only after all shards of all regions know of the change,
+// including the one that stores the membership here. Until it has also received the earlier writes
+// of its keys, it is not "ready", and their operations are retried.
 
 const (
 	errTwoPrimaries = "ERR The keys have different primary regions"
@@ -28,6 +30,7 @@ type route struct {
 	refusal  string     // The error reply if the operation cannot run anywhere.
 }
 
+// bind requires the operation to run in a region. It is refused if it already requires another.
 func (r *route) bind(to stamp.Life, ready bool) {
 	if r.to != 0 && r.to != to {
 		r.refusal = errTwoPrimaries
@@ -68,7 +71,7 @@ func routeOfKeys(s *state, writes bool, each func(visit func(key []byte))) (r ro
 func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 	writes := opNeedsPrimary(*op)
 	switch {
-	case op.Raw != nil:
+	case op.Raw != nil: // The reply is already known.
 		return route{}
 	case nearby && !writes:
 		return route{to: s.ID}
@@ -81,7 +84,7 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 			visit(key)
 		}
 		op.Uses(func(db int, key []byte, _ fsm.Use) {
-			if db < fsm.MostDatabases {
+			if db < fsm.MostDatabases { // Otherwise it is a hidden metadata key.
 				visit(key)
 			}
 		})
@@ -96,6 +99,8 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 	if r.to == s.ID && (writes || r.confirms) && !ss.writesHere(s) {
 		r.waits = true
 	}
+	// Active-active keys are watched in this region, where another one cannot check them. Without
+	// an error, the transaction would be aborted on every retry.
 	if r.to != s.ID && op.Watch != nil && op.Watch.Any() && watchesActiveActive(s, op.Watch) {
 		r.refusal = errWatchHere
 	}
@@ -107,7 +112,9 @@ func watchesActiveActive(s *state, w *fsm.Watch) (free bool) {
 	return free
 }
 
-// routeOfUnit returns the route of a batch's first n operations, which can run together.
+// routeOfUnit returns the route of a batch's first n operations, which can run together because
+// they have the same route. An operation with the zero route can run anywhere. It joins its
+// neighbors, unless they must wait or are refused.
 func (ss *sessions) routeOfUnit(s *state, u *fsm.Unit) (r route, n int) {
 	for n = range u.Ops {
 		switch next := ss.routeOf(s, &u.Ops[n], u.Nearby); {
@@ -120,7 +127,11 @@ func (ss *sessions) routeOfUnit(s *state, u *fsm.Unit) (r route, n int) {
 	return r, len(u.Ops)
 }
 
-// run executes a batch according to its route.
+// run executes a batch according to its route. A local batch normally goes through afterOwnWrites,
+// directly or in readLocally, so that it does not miss a write that was forwarded from this region
+// and acknowledged, but has not been replicated back yet. A batch with a linearizable read
+// (route.confirms) runs without that check. Its replies are discarded if the membership has
+// changed, and errPrimaryNotReady makes the caller route the batch again.
 func (ss *sessions) run(s *state, local transport.Group, u *fsm.Unit, r route) error {
 	switch {
 	case r.refusal != "":

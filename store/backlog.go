@@ -41,7 +41,8 @@ type backlogThrottle struct {
 const gateGrace = time.Second
 
 // hurry limits delays to gateGrace until done is called, and returns how much longer the running
-// requests may therefore take. Without it, steady writers could make every such wait time out.
+// requests may therefore take, which is zero unless one was delayed recently. The gate adds that to
+// its timeout. Without hurry, steady writers could make every such wait time out.
 func (t *backlogThrottle) hurry() (extra time.Duration, done func()) {
 	deadline := time.Now().Add(gateGrace)
 	t.deadline.Store(&deadline)
@@ -57,6 +58,8 @@ type drain struct {
 	at    time.Time
 }
 
+// stalled reports whether the backlog has stopped draining. Writes then no longer wait for it: they
+// run until it is full, and are refused after that.
 func (d drain) stalled() bool { return time.Since(d.at) >= drainTimeout }
 
 // observe records the sizes of all backlogs. Only a new minimum counts as progress, which bounds
@@ -96,6 +99,8 @@ func (t *backlogThrottle) filter(reqs []*request, backlogs []fsm.Backlog, inFlig
 		waits := false
 		q.captured = 0
 		for _, b := range backlogs {
+			// declared means that the request names a captured key. A script that only might write
+			// one counts toward the growth, but does not wait.
 			growth, declared := b.Growth(q.unit.Ops[q.from:])
 			d, high := t.high[b.ID()]
 			q.captured, waits = max(q.captured, growth), waits || declared && high && !d.stalled()

@@ -40,7 +40,7 @@ const (
 type leaseClock struct {
 	state     *shardState
 	primary   proposer
-	origin    uint64
+	origin    uint64 // A random number that tells this clock's readings from those of others.
 	open      *openClock
 	renewable func(maxAge time.Duration) bool
 
@@ -103,7 +103,9 @@ func (c *leaseClock) runs(v leaseView) bool {
 	return c.primary.Serving() != 0 && c.renewable(v.allowance()/2)
 }
 
-// read returns the operations that start an entry of reqs. There are none without leases.
+// read returns the operations that start an entry of reqs. There are none without leases, unless
+// the entry may grant one, to a request or to a waiting client. The reading advances only once one
+// of this clock's readings is committed (own), and by no more than the allowance beyond c.base.
 func (c *leaseClock) read(v leaseView, reqs []*request) []fsm.Op {
 	if v.shortest == 0 && !v.awaited && !slices.ContainsFunc(reqs, (*request).endsWithAcquire) {
 		return nil

@@ -168,6 +168,10 @@ func (s *Search) whenReadable(ctx context.Context, wait time.Duration, try func(
 // readObstacle returns what a query must wait for. It arrived at the given time and log index. A
 // transaction that held key locks then may be acknowledged already. Later locks could starve the query,
 // and do not matter.
+//
+// The index must also be free of what had expired when the query arrived. Expiry follows the
+// log's time, so if that is behind (errTimeAhead), the caller commits an empty entry to advance it.
+// Hiding keys by the local clock would let a later primary with a slower clock show them again.
 func readObstacle(m *fsm.Machine, x *search.Index, now int64, arrival uint64, incomplete bool) error {
 	switch {
 	case !x.Built() && !incomplete && !planted.On(planted.QueryWhileBuilding):
@@ -246,7 +250,9 @@ func (s *Search) freed(why error) {
 	wakeUp(s.wake)
 }
 
-// maintain builds and cleans up the indexes, until stop is closed.
+// maintain builds and cleans up the indexes, until stop is closed. While an index is freed or its
+// build is stalled for lack of memory, it periodically checks whether there is enough to try again.
+// Each such attempt lengthens the pause before the next check.
 func (s *Search) maintain(stop <-chan struct{}) {
 	const shortestPause, longestPause = time.Second, time.Minute
 	var again <-chan time.Time

@@ -10,8 +10,10 @@ import (
 
 // Config is everything about a series except its samples.
 type Config struct {
-	Retention    int64 // In milliseconds. Zero keeps all samples.
-	ChunkSize    int64 // Only reported: a late sample rewrites its chunk, so chunks stay small.
+	Retention int64 // In milliseconds. Zero keeps all samples.
+	// ChunkSize is the CHUNK_SIZE option, which is only stored and reported. Chunks have a small,
+	// fixed limit instead (chunkSamples), because a late sample rewrites its whole chunk.
+	ChunkSize    int64
 	Uncompressed bool
 	Policy       Policy
 	IgnoreTime   int64 // IGNORE drops a sample that is this close to the last one in both time and value.
@@ -94,7 +96,8 @@ var policyNames = []string{"block", "first", "last", "min", "max", "sum"}
 func (p Policy) String() string { return policyNames[p-block] }
 
 // merge returns the value of a sample whose timestamp is written twice. As in Redis, a number wins
-// over NaN, except in the earlier dialect, which keeps the effect of older releases' log entries.
+// over NaN, but min, max and sum refuse such a pair. Log entries of older releases must keep their
+// effect, so in their dialect (d.earlier), first and last treat NaN like any other value.
 func (d Dialect) merge(p Policy, old, in float64) (float64, error) {
 	switch {
 	case p == block, p > KeepLast && math.IsNaN(old) != math.IsNaN(in):

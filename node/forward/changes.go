@@ -15,7 +15,8 @@ import (
 // This file is the primary's side of CLIENT TRACKING in plain mode: it streams changed keys to the
 // nodes that have tracking clients. The receiving side is in invalidations.go. A node cannot use
 // its own replica for this, which may apply a write after the writer has its reply, and lacks the
-// writer's client ID, which NOLOOP needs.
+// writer's client ID, which NOLOOP needs. In plain mode, unlike cluster mode, a client can read any
+// key through any node.
 //
 // The stream consists of sequentially numbered notices. The response to a forwarded batch includes
 // the count so far (answer.noticeMark), and the receiver delivers those notices before the replies.
@@ -27,7 +28,9 @@ const (
 	// subscriber repeats the request at intervals of renewEvery.
 	SvcSubscribe byte = 130
 	// SvcChanged goes to the subscriber: subscription number, sequence number of the first notice
-	// (8 bytes each), notices -> nothing, or one byte to request SvcDelivered.
+	// (8 bytes each), notices -> nothing, or one byte if the subscriber is still passing messages
+	// on to a third node (CLIENT TRACKING REDIRECT). The notices then count as acknowledged only
+	// after a call of SvcDelivered, which waits for that.
 	SvcChanged byte = 131
 )
 
@@ -268,7 +271,8 @@ func (h *subscriber) count() uint64 {
 	return h.next
 }
 
-// noticeMark returns the value for answer.noticeMark. h may be nil.
+// noticeMark returns the value for answer.noticeMark: the count plus one, because zero means that
+// the node has no subscription. h may be nil.
 func (h *subscriber) noticeMark() uint64 {
 	if h == nil {
 		return 0
@@ -276,7 +280,8 @@ func (h *subscriber) noticeMark() uint64 {
 	return h.count() + 1
 }
 
-// found queues the notice that a blocked command from the node has been served.
+// found queues the notice that a blocked command from the node has been served. The reply travels
+// separately, and the notice makes the session queue later invalidations behind it.
 func (h *subscriber) found(number uint64) {
 	h.add(noticeFound, func(b []byte) []byte { return binary.BigEndian.AppendUint64(b, number) })
 }

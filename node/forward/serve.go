@@ -20,7 +20,8 @@ import (
 // later. A subscription carries the invalidations for CLIENT TRACKING to that node.
 
 // Peer services for forwarded commands, described as request -> response. This file has most of
-// their handlers.
+// their handlers. The client's node chooses the numbers that identify its waits, watches and
+// subscriptions. SvcAcked serves WAIT: it counts the other replicas that have a log entry.
 const (
 	SvcUnit      byte = iota + 32 // wait number, subscription number (8 bytes each), batch -> answer
 	SvcEndWait                    // wait number (8 bytes), fsm.End -> nothing
@@ -163,13 +164,18 @@ func (f *Group) serveUnit(ctx context.Context, from string, req []byte) ([]byte,
 	return f.runUnit(ctx, from, req, 0)
 }
 
-// runUnit runs a forwarded batch. held is the number of its lock on all keys, or 0.
+// runUnit runs a forwarded batch, and returns the encoded answer. held is the number of its lock on
+// all keys, or 0. If the last command blocks, the answer says so, and reportWait sends its reply
+// later.
 func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint64) ([]byte, error) {
 	if len(req) < 16 {
 		return nil, fsm.ErrForward
 	}
 	of := remoteID{from, binary.BigEndian.Uint64(req)}
 	sub := f.subscribers.of(from, binary.BigEndian.Uint64(req[8:]))
+	// notified records what the session would observe if the batch ran on its own node: its reads
+	// for CLIENT TRACKING, and the commands that its scripts call. Place gives each read its
+	// position among the subscription's invalidations.
 	notified := &fsm.Notification{}
 	if sub != nil {
 		notified.Place = sub.count
@@ -183,6 +189,8 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	if err != nil {
 		return nil, err
 	}
+	// Compute each operation's slots, and whether a script is worth trying as a read, which needs
+	// no log entry. Only the primary knows which scripts write.
 	sharded := f.fw.n.Map().Sharded()
 	for i := range u.Ops {
 		if sharded {
@@ -195,6 +203,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	var flushed bool
 	u.Flushed, u.Held = &flushed, held
 	u.Abandoned = func() bool { return ctx.Err() != nil }
+	// The meter charges the replies to that node's memory budget until they have been sent.
 	meter := f.fw.replies.meter(from, u, f.fw.n.Map().Level)
 	w := u.Waiter
 	if w != nil {
@@ -205,7 +214,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 			w.Found = func() { sub.found(of.number) }
 		}
 	}
-	kept := false
+	kept := false // The batch has left a wait that outlives this call.
 	defer abandonWait(w, &kept)
 	defer func() {
 		if kept {
@@ -232,6 +241,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	if u.ReadsResults() {
 		a.results = u.AppendResults(nil)
 	}
+	// Of long replies, the answer has only the beginning. The node fetches the rest with SvcRest.
 	if err := s.keepRest(from, &a, f.fw.replies.of(from)); err != nil {
 		if u.Writes() {
 			err = store.ErrUncertain
@@ -240,6 +250,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	}
 	if w != nil && w.Blocked() {
 		a.waits, a.timeout, a.slot = true, w.Timeout(), w.Slot()
+		// One goroutine ends the waits that their nodes have forgotten. Start it if necessary.
 		if s.keepWait(of, w) {
 			f.fw.n.Spawn(f.endOrphans)
 		}
@@ -266,6 +277,7 @@ func abandonWait(w *fsm.Waiter, kept *bool) {
 // a uvarint, and the reply.
 func (f *Group) reportWait(of remoteID, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
 	defer f.serving.dropWait(of) // The other node gives up on a wait that is no longer listed.
+	// The reply must not overtake the invalidations and events that the command has caused.
 	f.fw.AwaitDelivery()
 	end, reply, err := w.TakeResult()
 	if w.Moved() {

@@ -40,8 +40,9 @@ func (c *knownLinks) remember(name string, to []fsm.NeededKey) {
 	}
 }
 
-// foresee returns the known links of the keys whose values may stay in their shards (MayStay). The
-// coordinating shard does not see those values, so it could not find their links.
+// foresee returns the known links of the keys whose values may stay in their shards (MayStay), as
+// large values do to avoid a copy. The coordinating shard, which runs the transaction, does not see
+// those values, so it could not find their links.
 func (c *knownLinks) foresee(parts []part) (linked []fsm.NeededKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -59,7 +60,7 @@ func (c *knownLinks) foresee(parts []part) (linked []fsm.NeededKey) {
 	return linked
 }
 
-// link adds keys to those that the operation locks.
+// link adds keys to those that the operation locks, and discards its cached division by shard.
 func (s *operation) link(keys []fsm.NeededKey) {
 	if len(keys) > 0 {
 		s.linked, s.own = append(s.linked, keys...), partition{}
@@ -67,6 +68,7 @@ func (s *operation) link(keys []fsm.NeededKey) {
 }
 
 // learnLinks gives transactions the linked keys that they lack, and reports whether there are any.
+// members are the transactions of one batch, which has locked their keys together and got loans.
 func (l *Coordinator) learnLinks(members []*member, loans []fsm.Loan) bool {
 	reads := slices.ContainsFunc(members, func(m *member) bool { return m.s.Ops[0].ReadsLinks() })
 	missing := map[string][]fsm.NeededKey{}

@@ -4,6 +4,9 @@ package core
 // the wire format and must never change. Each comment gives "request -> response", and named types
 // are encoded as JSON unless the comment says "binary". The packages forward, lending and delivery
 // define further numbers.
+//
+// A group is a Raft group: a shard, or the control group, which stores the slot map. The first
+// shard is the one with which a server starts. A witness is a node that votes but serves no data.
 
 // Basic services. The first release offers only the numbers 1 to 8.
 const (
@@ -47,7 +50,8 @@ const (
 	// SvcTake prepares the target shard for incoming keys: takeRequest -> nothing.
 	SvcTake byte = 140
 	// SvcInto delivers a chunk: group (4 bytes), time and chunk number (8 bytes each), ticket
-	// length (1 byte), ticket, keys (fsm.Outgoing) -> nothing.
+	// length (1 byte), ticket, keys (fsm.Outgoing) -> nothing. The ticket identifies one attempt at
+	// the migration.
 	SvcInto byte = 141
 	// SvcOwn makes a shard serve the slots that the map assigns to it: ownRequest -> nothing.
 	SvcOwn byte = 142
@@ -111,7 +115,8 @@ const (
 	// SvcWriteTime returns the log's write latency: nothing -> nanoseconds (8 bytes), or 0 if
 	// unknown. Older releases reject it.
 	SvcWriteTime byte = 207
-	// SvcTrial measures whether the node could lead: trial -> trialResult, or an error.
+	// SvcTrial times the node's disk and network, to find out whether it could lead: trial ->
+	// trialResult, or an error.
 	SvcTrial byte = 234
 	// SvcPadding tests the link for a trial: anything -> more zeros than fit into a packet.
 	SvcPadding byte = 235
@@ -132,8 +137,8 @@ const (
 	SvcGone byte = 165
 	// SvcRemoved asks whether a node was removed: ID as JSON -> bool as JSON.
 	SvcRemoved byte = 180
-	// SvcEntrust allows the replica of a pair to take over: datadir.Entrustment -> the replica's
-	// data directory as JSON, or "" if it lacks entries.
+	// SvcEntrust allows the only replica of a primary that is shutting down to take over:
+	// datadir.Entrustment -> the replica's data directory as JSON, or "" if it lacks entries.
 	SvcEntrust byte = 181
 	// SvcReclaim revokes that permission: cluster ID as JSON -> reclaimed.
 	SvcReclaim byte = 182
@@ -145,7 +150,7 @@ const (
 	SvcYield byte = 205
 )
 
-// Services of package captures.
+// Services of package captures, which delivers the changes of keys to streams (CHANGES CREATE).
 const (
 	// SvcCaptureStatus changes or reports a shard's captures: request -> status.
 	SvcCaptureStatus byte = 208
@@ -166,9 +171,10 @@ const SvcEvict byte = 237
 const (
 	// SvcQuery reads a shard's index: shard and question -> outcome, served slots and result.
 	SvcQuery byte = 230
-	// SvcPauseWrites begins or ends a pause: shard, token and whether to begin -> the served slots
-	// at the beginning. Ending fails unless the pause has lasted, and returns one byte if the pause
-	// has rejected a cross-shard transaction.
+	// SvcPauseWrites begins or ends a pause, which lets queries in a transaction see all shards at
+	// one moment: shard, token and whether to begin -> the served slots at the beginning. Ending
+	// fails if the pause has already ended, and returns one byte if the pause has rejected a
+	// cross-shard transaction.
 	SvcPauseWrites byte = 231
 	// SvcCursor reads a cursor: CursorRead -> next ID, total and rows, or nothing if it does not exist.
 	SvcCursor byte = 232

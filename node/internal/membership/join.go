@@ -18,10 +18,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A plain-mode node that becomes another server's replica discards its data and joins that server's
-// cluster, without restarting or closing client connections. It takes a new ID, because the old
-// ID's votes and acknowledgments belong to the old data, and the node may be returning to a former
-// cluster.
+// A node in plain mode (not cluster mode) that becomes another server's replica discards its data
+// and joins that server's nodes, its "cluster", without restarting or closing client connections.
+// It takes a new ID, because the old ID's votes and acknowledgments belong to the old data, and the
+// node may be returning to a former cluster.
 //
 // Nothing changes locally until the other cluster has added the node to its map. The node then
 // writes its next identity to a separate file. This is the commit point: after a crash, the next
@@ -33,7 +33,7 @@ import (
 type Invitation struct {
 	PeerAddr string // The server's peer address.
 	Cluster  string
-	Witness  bool // Whether the node joins as a witness.
+	Witness  bool // Whether the node joins as a witness, which votes but serves no data.
 }
 
 // ErrMember means that the node already belongs to the inviting cluster.
@@ -54,7 +54,7 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 		return ErrMember
 	case j.n.Disk == nil:
 		return errors.New("this node's files cannot be replaced")
-	case j.n.IsSuperseded():
+	case j.n.IsSuperseded(): // Another cluster serves in its place, so the check returns an error.
 		return j.n.CheckMayDiscard()
 	case slices.ContainsFunc(m.NodeIDs(), func(id string) bool { return id != j.n.ID() && j.n.Mux.Up(id) }):
 		return ErrOthersThere
@@ -73,7 +73,8 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 }
 
 // joinAnew discards this node's data and joins a cluster under a new ID. addrs are candidate
-// addresses of its members.
+// addresses of its members. A node needs this to return after it was removed, or after its replica
+// has taken over as the primary.
 func (j *Join) joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error {
 	defer j.n.LockMembership()()
 	return j.joinAnewLocked(ctx, cluster, addrs, replica)
@@ -138,7 +139,8 @@ func (j *Join) begin(next *datadir.Identity) error {
 	if err := j.n.CheckMayDiscard(); err != nil {
 		return err
 	}
-	// A replica that is being opened reads the ID more than once.
+	// A replica that is being opened reads the ID more than once. After the commit point, the
+	// restart in replace ends this pause.
 	unpause := j.replicas.PauseOpening()
 	before := j.n.ID()
 	was := j.n.Clustered()

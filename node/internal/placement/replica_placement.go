@@ -26,6 +26,8 @@ func (w *FailureDetector) placeReplicas(ctx context.Context, m *slots.Map, now t
 	}
 	place := m.Place
 	if !n.ClusterMode() {
+		// In plain mode, the first shard is on all nodes and is not placed. The map only follows
+		// its elections, by recording its leader as its preferred primary.
 		if ch := m.FollowFirst(); ch != nil {
 			n.TryPropose(ctx, slots.Change{Members: ch})
 			return
@@ -34,6 +36,7 @@ func (w *FailureDetector) placeReplicas(ctx context.Context, m *slots.Map, now t
 	}
 	ch := place(w.lost(m, now), w.progress(m), n.Options.Evens == nil || n.Options.Evens())
 	if n.ClusterMode() {
+		// A node in the role of a primary needs a shard to lead, even if it has no slots yet.
 		if id := m.Homeless(ch); id != "" {
 			n.Log.Info("creating a shard without slots for a primary", "node", id)
 			n.TryPropose(ctx, slots.Change{Home: id})
@@ -66,8 +69,8 @@ func (w *FailureDetector) stillProbing(m *slots.Map, now time.Time) bool {
 }
 
 // without reports whether no group depends on a node any more. In plain mode, the control group
-// contains all nodes in the map, so it is enough that the node has no vote there. A drained node
-// that stays in the cluster need not leave the control group.
+// contains all nodes in the map, so it is enough that the node has no vote there. A node that only
+// gives up its replicas and stays in the cluster ("drained") need not leave the control group.
 func (w *FailureDetector) without(m *slots.Map, node string) bool {
 	c := w.n.Control()
 	counts := func(s raft.Server) bool {

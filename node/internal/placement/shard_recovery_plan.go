@@ -16,7 +16,11 @@ import (
 )
 
 // This file lists shards without a majority for the operator, and checks the preconditions of a
-// recovery. It asks every node for its replicas, because the slot map does not know which disks are
+// recovery ("regroup" in names). A recovery makes the newest surviving replica the shard's only
+// Raft member, under a new member ID, its next "incarnation" (shard_recovery.go). Writes that this
+// replica lacks are lost.
+//
+// The check asks every node for its replicas, because the slot map does not know which disks are
 // lost. A shard counts as lost only if the responding voters are not a majority of the newest
 // replica's configuration, and the others have failed, were removed, or have lost their replica.
 
@@ -155,6 +159,7 @@ func lostGroup(m *slots.Map, mg *slots.Group, left copiesLeft) *LostGroup {
 	has, led := map[string]bool{}, false
 	for i := range left.of[mg.ID] {
 		c := &left.of[mg.ID][i]
+		// The leader of a replica from before an earlier recovery does not count.
 		led = led || c.Leader != "" && !m.Superseded(mg.ID, c.Term)
 		switch {
 		case c.Opening:
@@ -170,6 +175,7 @@ func lostGroup(m *slots.Map, mg *slots.Group, left copiesLeft) *LostGroup {
 	if best != nil {
 		voters = best.Voters // A replacement node in the map has no vote yet.
 		l.Node, l.Address, l.Keys, l.Written, l.life = best.node, m.Nodes[best.node].Addr(), best.Keys, best.Written, slots.LifeOf(best.Replica)
+		// A recovery is in progress if the map has an incarnation that the node has yet to open.
 		life, ok := mg.GoesOnAs(best.node)
 		l.Under = ok && l.life < life
 	}
