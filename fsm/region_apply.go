@@ -25,7 +25,8 @@ import (
 //
 //	#from <epoch> <complete> <since>
 //	    comes first; the transaction runs only at this epoch of the region membership;
-//	    the other two are the arguments for Region.Complete
+//	    the shard has all writes that were acknowledged by the time <complete>, provided
+//	    that its slots still match the fingerprint <since> (Region.Complete)
 //	#piece <slot> <before> <stamp> <writes>
 //	    a delta; the following commands run if the slot's newest timestamp is <before>
 //	#merge <slot> <before> <vector> <parts> <digest>
@@ -37,8 +38,13 @@ import (
 //	#functions
 //	    the following commands replace the function libraries
 //
-// As with a followed server (following.go), these commands expire no keys. The other region decides
-// that.
+// In an active-active database (Merges), several regions write, so their data is merged instead of
+// replayed. #deltas and #blend then take the place of #piece and #merge, and #tidy removes obsolete
+// merge metadata (region_merges.go). #settle deletes expired data once no other region can
+// renew it (region_expiry.go).
+//
+// As with a followed server (following.go), the replicated commands expire no keys. The other
+// region decides that.
 
 const errMembershipChanged = "ERR the regions have changed meanwhile"
 
@@ -139,6 +145,7 @@ func (r Region) TakeLibraries(codes []string) []Op {
 	return []Op{a.Op()}
 }
 
+// partName returns the key of a staged part in the hidden metadata database (keyspace.Aside).
 func partName(slot uint16, n int) []byte { return metadataKey(nil, slot, "p"+strconv.Itoa(n)) }
 
 // appendBody appends the commands of a delta or copy as operations. It accepts only plain writes
@@ -167,7 +174,9 @@ func appendBody(tx []Op, slot uint16, body []byte) (_ []Op, err error) {
 	return tx, err
 }
 
-// staysIn reports whether op is a plain write whose keys are all in the slot.
+// staysIn reports whether op is a plain write whose keys are all in the slot. In the hidden
+// metadata database, it accepts only RESTORE and DEL, and not on the keys that hold this region's
+// own replication metadata.
 func staysIn(op *Op, slot uint16) bool {
 	cmd := op.Cmd
 	if op.Internal() || !cmd.ArityOK(len(op.Args)) || cmd.RunsScript() || Wraps(cmd) || cmd.Flags&(command.Blocking|command.NoMulti) != 0 || op.looksUp() {
@@ -191,7 +200,8 @@ type arriving struct {
 	rejected []byte
 }
 
-// arrive runs a transaction that begins with #from.
+// arrive runs a transaction that begins with #from. It replies with the rejected slots; see
+// Untaken.
 func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 	m := r.m
 	if !r.State().IsCopy() && !r.State().Merges() || string(tx[0].Args[1]) != strconv.FormatUint(r.State().Epoch, 10) && !planted.On(planted.LatePieceTaken) {
@@ -201,7 +211,11 @@ func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 	if complete, err := strconv.ParseInt(string(tx[0].Args[2]), 10, 64); err == nil {
 		r.Complete(complete, hexNumber(tx[0].Args[3]))
 	}
+	// Build the deltas for the entry's earlier local writes before the arriving data changes the
+	// slots.
 	r.makePieces()
+	// The other region has already accepted these writes, so lift what would refuse a client's.
+	// streaming marks them as replicated, so that they produce no deltas of their own.
 	refusal, deny := m.writeRefusal, m.deny
 	m.streaming, m.writeRefusal, m.deny = true, NoRefusal, 0
 	a := arriving{Region: r, seed: *seed, replies: resp.Writer{Proto: 2}}
@@ -288,6 +302,9 @@ func (a *arriving) finish(slot uint16, v stamp.Vector, ran bool) bool {
 	return ran
 }
 
+// replaceSlot runs #merge. It rejects the copy if the slot's newest timestamp is not the expected
+// one, or if the staged parts are incomplete. It deletes only the keys that the copy does not
+// overwrite with RESTORE.
 func (a *arriving) replaceSlot(slot uint16, words [][]byte, commands []Op) (taken bool) {
 	v, err := stamp.Parse(string(words[1]))
 	if err != nil || a.Vector(nil, slot).Newest() != stamp.Stamp(hexNumber(words[0])) && !planted.On(planted.LateCopyTaken) {
@@ -312,6 +329,7 @@ func (a *arriving) replaceSlot(slot uint16, words [][]byte, commands []Op) (take
 	return a.finish(slot, v, a.runAll(slot, commands))
 }
 
+// stage runs #stage. Part 0 begins a new copy, and discards the parts of an unfinished one.
 func (a *arriving) stage(slot uint16, n int, commands []Op) (taken bool) {
 	if carriedBy(commands) == nil {
 		return false
@@ -360,7 +378,7 @@ func (a *arriving) runAll(slot uint16, commands []Op) bool {
 	m, failed := a.m, a.replies.Errors
 	for i := range commands {
 		switch op := &commands[i]; {
-		case op.Internal():
+		case op.Internal(): // #empty. Like FLUSHDB, it keeps the streams of change captures.
 			db, _ := strconv.Atoi(string(op.Args[len(op.Args)-1])) // appendBody has written it
 			a.empty(slot, func(k watchedKey) bool { return k.db == db && m.Captures().StreamAt(db, []byte(k.key)) == nil })
 		case op.DB == keyspace.Aside: // Hidden metadata raises no notifications.

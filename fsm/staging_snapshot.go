@@ -33,7 +33,8 @@ func (s *stagingState) share() stagingState {
 	return shared
 }
 
-// writeTo adds the fields to a snapshot.
+// writeTo adds the fields to a snapshot: auxStaging, and then the spool in chunks of auxSpool. It
+// adds nothing if no restore is in progress (id) and none was ever committed (switched).
 func (s *stagingState) writeTo(w io.Writer) error {
 	if s.id == 0 && s.switched == 0 {
 		return nil
@@ -57,7 +58,7 @@ func (s *stagingState) writeTo(w io.Writer) error {
 	}
 }
 
-// restore reads an auxiliary field, and reports whether it is one of those.
+// restore reads an auxiliary field of a snapshot, and reports whether it is one that writeTo adds.
 func (s Staging) restore(rec *rdb.Record) (known bool, err error) {
 	if string(rec.Name) == auxSpool && s.id != 0 {
 		s.spool.Append(rec.Text)

@@ -21,7 +21,8 @@ func (u *Unit) Part(ops ...Op) *Unit {
 	return p
 }
 
-// Absorb records what a part has done, except for its replies.
+// Absorb records what a part has done, except for its replies: its log index, the bytes that its
+// reads have omitted (Unit.Measure), and whether it has run FLUSHALL.
 func (u *Unit) Absorb(part *Unit) {
 	u.Index = cmp.Or(part.Index, u.Index)
 	u.Missing += part.Missing
@@ -30,7 +31,10 @@ func (u *Unit) Absorb(part *Unit) {
 	}
 }
 
-// RunFirst passes the batch to run with only its first n operations, and sets Ran if any are left.
+// RunFirst passes the batch to run with only its first n operations. Callers use it if the rest
+// needs other handling, such as another shard or region. If any are left, it sets Ran to the number
+// that have run, so that the batch's owner submits the rest again. Waiter is withheld from run,
+// because it belongs to the last operation, which may block.
 func (u *Unit) RunFirst(n int, run func(*Unit) error) error {
 	if n == len(u.Ops) {
 		return run(u)

@@ -78,6 +78,9 @@ func (r *Regions) report(ctx context.Context) (*roster.Status, error) {
 	return nil, nil
 }
 
+// status exchanges heartbeats with the other regions to get their current metrics, and returns one
+// row for each region, with this one first. OnlyHere counts the writes that no other region is
+// known to have, and which would be lost with this one.
 func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) {
 	within, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -92,6 +95,8 @@ func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) 
 	if err != nil {
 		return nil, err
 	}
+	// elsewhere has the highest write counts that the other regions have reported. certain means
+	// that all of those that may write are reachable, so that none can have unreported writes.
 	var elsewhere stamp.Vector
 	certain := true
 	for _, m := range s.Others() {
@@ -103,6 +108,8 @@ func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) 
 	most := maxWrites(slices.Clone(elsewhere), own.Writes)
 	self := roster.Row{Name: s.Name, Role: "given-up", Reached: true, Lacks: -1, Late: -1, Slots: hashslot.Count - int64(own.Missing)}
 	if s.Out {
+		// This region was removed. Aside counts the writes that only it has, and the other rows do
+		// not show those as lacking.
 		st.OnlyHere, most = s.Aside, elsewhere
 	} else {
 		self = rowOf(s, s.Member(s.ID), peerStatus{metrics: own, metricsAt: time.Now(), heard: time.Now()}, most, certain)
@@ -128,6 +135,8 @@ func maxWrites(v, other stamp.Vector) stamp.Vector {
 	return v
 }
 
+// homeRows lists which region writes which keys: first the key patterns that have their own primary
+// region, and then "*" for the other keys. Region 0 means that all regions write them.
 func homeRows(s *state) (rows []roster.HomeRow) {
 	rest := roster.KeyHome{Pattern: "*", Region: s.Home, Ready: s.Ready}
 	if s.All {
@@ -155,7 +164,9 @@ func nameOfLife(s *state, life stamp.Life) string {
 }
 
 // rowOf returns a region's status. most holds the highest known write counts, and certain means
-// that no region can have more.
+// that no region can have more. A region also counts as lacking slots if it has only asked to join
+// (Said is 0). Late is the replication lag: the region has all writes that were acknowledged that
+// long ago. Unknown numbers are -1.
 func rowOf(s *state, m *roster.Member, a peerStatus, most stamp.Vector, certain bool) roster.Row {
 	f := a.metrics
 	r := roster.Row{Name: m.Name, Role: roleOf(s, m, f.Missing > 0 || m.Said == 0), Reached: a.reachable(), Addresses: m.Addrs, Clock: a.clock.Milliseconds(),

@@ -72,6 +72,7 @@ func (m *Map) shard(want *Shards, level rules.Level) (*Map, error) {
 		if node == "" {
 			return nil, errors.New("no node can be the primary of another shard")
 		}
+		// In cluster mode, a master without slots may already have an empty shard. Use that one.
 		g := withoutSlots(next, node, stay)
 		if g == nil || !want.Cluster {
 			g = next.createShard(node)
@@ -83,7 +84,8 @@ func (m *Map) shard(want *Shards, level rules.Level) (*Map, error) {
 }
 
 // nextPrimary returns the preferred primary for an additional shard, or "" if no node is eligible.
-// That is denseLeader under Dense, and otherwise the node with the fewest of groups.
+// The placement policy Dense keeps all primaries on one node (denseLeader). The others spread them,
+// so they choose the node that is the preferred primary of the fewest of groups.
 func (m *Map) nextPrimary(groups []*Group, cluster bool) string {
 	if m.Placement == Dense {
 		if node := m.denseLeader(!cluster, nil); node != "" {
@@ -166,8 +168,9 @@ func (m *Map) DataNodes(without string) (count int) {
 	return count
 }
 
-// PlaceShards is like Place for plain mode. It never changes the first shard (FirstGroup), which is
-// on all nodes, but counts it toward the load of its current leader.
+// PlaceShards is like Place for plain mode: it returns the next change in the placement of replicas
+// and primaries, or nil. It never changes the first shard (FirstGroup), which is on all nodes, but
+// counts it toward the load of its current leader.
 //
 // With fewer than Replicas data nodes, one node hosts all other shards, because a shard with two
 // replicas would depend on both nodes. These shards then move only if a node is leaving.

@@ -42,6 +42,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	if g.unusable != nil || l.Index <= g.machine.Index() {
 		return nil // unusable, or the snapshot already includes the entry
 	}
+	// If this replica proposed the entry, find the batches of its clients.
 	var units []*fsm.Unit
 	var b *proposal
 	if i := slices.IndexFunc(g.pending, func(b *proposal) bool { return b.isEntry(l.Data) }); i >= 0 {
@@ -49,7 +50,8 @@ func (g *Group) applyEntry(l *raft.Log) any {
 		units = b.units
 	}
 	g.Startup.beforeApply(l.Index)
-	g.record()
+	g.record() // Collect the entry's effects if Redis replicas or append-only files need them.
+	// While memory is short, values that shrink stay in place, because moving them needs more.
 	g.machine.Keyspace().SetTight(headroom.Limited() && !g.ample.Load())
 	start := time.Now()
 	if err := g.machine.Apply(l.Index, l.Data, units); err != nil {
@@ -69,6 +71,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	if g.machine.Captures().TakeNews() {
 		wakeUp(g.captureNews)
 	}
+	// The gate delays commands for sealed slots, which the shard is handing to another one.
 	sealed, _ := g.machine.Transfer.Sealed()
 	g.gate.seal(sealed)
 	g.gate.note(g.machine)
@@ -135,6 +138,8 @@ func (g *Group) restore(rc io.ReadCloser) error {
 		g.Startup.restoresFirst.Store(false)
 		return rc.Close()
 	}
+	// first means that the replica is starting. It has no state to free, and a failure is reported
+	// to the caller that opens the group (restoreErr).
 	first := g.Startup.restoresFirst.Swap(false)
 	if !first && !planted.On(planted.RestoreOverState) {
 		g.opt.Loading.log.Store(0)
@@ -157,7 +162,7 @@ func (g *Group) restore(rc io.ReadCloser) error {
 	defer g.mu.Unlock()
 	g.install(m)
 	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), coveredBytes(m))
-	g.lost()
+	g.lost() // Tell the command feed that the state has changed without effects.
 	return nil
 }
 

@@ -37,7 +37,7 @@ type flight struct {
 
 	// The proposer owns these.
 	last     time.Time // When the last entry was proposed.
-	arrivals uint64    // The fsm.Waiters.Arrivals against which all entries have been checked.
+	arrivals uint64    // Shows whether clients have blocked since mayUnblock checked the entries.
 }
 
 // movingAverage is an exponential moving average. Concurrent updates may lose a sample.
@@ -96,7 +96,7 @@ func (g *Group) launch(reqs []*request, growth int64) {
 	g.register(b, entry)
 	f.last = b.began
 	wait := g.startApply(entry)
-	g.wg.Go(func() { // Ends when the library answers, which Replica.Close waits for.
+	g.wg.Go(func() { // Ends when Raft answers, which Replica.Close waits for.
 		_, err := wait()
 		if err == ErrNotLeader && planted.On(planted.EntryResubmitted) {
 			err = g.apply(entry)
@@ -114,6 +114,8 @@ func (g *Group) launch(reqs []*request, growth int64) {
 		default:
 			if err == nil {
 				f.took.add(took)
+				// These clients may send more soon. The next entry waits briefly for them, so that
+				// the first does not get an entry to itself.
 				g.queue.expect(len(reqs), min(f.took.get()-g.distance(), g.opt.Gather))
 			}
 			g.answer(b, err)

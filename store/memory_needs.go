@@ -13,12 +13,17 @@ import (
 
 // This file keeps large commands from exhausting the process's memory limit, such as that of a
 // container, which is independent of maxmemory. The primary estimates their needs and reserves that
-// much (package headroom) before it logs them. An allowance is the memory that an entry may use,
-// which is logged with it. A write-back returns the values that a cross-shard transaction has
-// changed to their own shards.
+// much (package headroom) before it logs them.
+//
+// Other limits are logged at the start of an entry (build_entry.go), so that all replicas refuse
+// the same commands. One is the entry's allowance, the memory that its commands may allocate.
+// mayOutgrow and reservableMemory serve two more.
+//
+// A write-back returns the values that a cross-shard transaction has changed to their own shards.
+// It is pending until those have them.
 
-// copies is how many times a request is in memory while it is applied: in the entry, in the library
-// and its caches, and as the stored value.
+// copies is how many times a request is in memory while it is applied: in the entry, in the Raft
+// library and its caches, and as the stored value.
 const copies = 3
 
 // affords reserves process memory for a batch's operations. An operation that does not fit gets an
@@ -97,7 +102,8 @@ type reservation struct {
 	largest atomic.Int64
 }
 
-// change replaces one claim with another, unless memory is lacking. Zero stands for no claim.
+// change replaces one claim with another, unless memory is lacking. A claim is the most bytes that
+// an operation of one batch needs when it runs. Zero stands for no claim.
 func (r *reservation) change(old, next int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,7 +138,8 @@ func requestBytes(reqs []*request) (n int64) {
 }
 
 // mayOutgrow reports whether reqs could need more than room bytes, although each of their
-// operations is too small for affords to ask.
+// operations is too small for affords to ask. If so, the primary logs a limit on how much their
+// entry may add to the data.
 func mayOutgrow(reqs []*request, room int64) bool {
 	for _, q := range reqs {
 		room -= int64(len(q.unit.Ops)) * headroom.Asking
@@ -140,8 +147,10 @@ func mayOutgrow(reqs []*request, room int64) bool {
 	return room < 0
 }
 
-// reservableMemory returns how much memory the commands of the next entry may reserve. It is half of
-// what is left, because writes during a snapshot may copy all of it.
+// reservableMemory returns how much memory the commands of the next entry may reserve while they
+// run. That concerns growth which cannot be estimated beforehand, as when BF.ADD doubles a Bloom
+// filter (fsm/allocation_ceiling.go). It is half of what is left, because writes during a snapshot
+// may copy all of it.
 func reservableMemory() int64 {
 	if !headroom.Limited() {
 		return math.MaxInt64

@@ -14,11 +14,11 @@ import (
 // shardState is a shard's state machine with its lock and its clock. A Group shares it with its
 // parts. It knows nothing about Raft, files or those parts. It is safe for concurrent use.
 type shardState struct {
-	sizes       replayMemory
-	promised    reservation
+	sizes       replayMemory // The shard's recent sizes, which a restart would pass through.
+	promised    reservation  // Process memory that is reserved for waiting operations.
 	commitTimes commitTimes
 	applyTime   atomic.Int64 // How long the last entry took to apply, in nanoseconds.
-	ample       atomic.Bool  // a recent result of headroom.Ample
+	ample       atomic.Bool  // Whether the process recently had plenty of memory (headroom.Ample).
 	purgeStep   stepSize     // see Pacer.Keys
 	awaitedAt   int64        // The size of the shard at the last wait in awaitNeighbors.
 
@@ -28,8 +28,8 @@ type shardState struct {
 	level          func() rules.Level // see GroupOptions.Level
 	wall           func() int64       // see GroupOptions.Wall
 	clientsPaused  func() bool        // see GroupOptions.Paused
-	gate           *gate
-	clients        foreground
+	gate           *gate              // delays commands, as while slots are handed over
+	clients        foreground         // the client load, by which background work is paced
 
 	mu      sync.RWMutex // the shard's lock; guards machine and unusable
 	machine *fsm.Machine
@@ -69,9 +69,10 @@ func (s *shardState) update(f func(*fsm.Machine)) {
 	f(s.machine)
 }
 
-// now returns the wall clock in Unix ms, but never less than a time that a read has seen. It stands
-// still while an operation such as DBSIZE has locked all keys exclusively (all_keys_lock.go), so
-// that nothing expires between the steps of that operation.
+// now returns the wall clock in Unix ms, but never less than a time that a read has seen, so that
+// expired keys do not reappear if the clock steps back. It stands still while an operation such as
+// DBSIZE has locked all keys exclusively (all_keys_lock.go), so that nothing expires between the
+// steps of that operation.
 func (s *shardState) now() int64 {
 	if c := s.gate.exclusive(); c != nil && c.frozen.Load() {
 		return s.readTime.Load()
@@ -100,7 +101,8 @@ func (s *shardState) paused() bool {
 	return s.following.Load() != nil || s.restoring.Load() || s.region.Now().IsCopy() || s.clientsPaused != nil && s.clientsPaused()
 }
 
-// noteFollowing records which external server m replicates. The caller holds s.mu for writing.
+// noteFollowing records which external server m replicates, and signals s.follows if the shard has
+// just begun to replicate one. The caller holds s.mu for writing.
 func (s *shardState) noteFollowing(m *fsm.Machine) {
 	now := m.Following()
 	if before := s.following.Swap(now); before != nil || now == nil {

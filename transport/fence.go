@@ -16,6 +16,10 @@ import (
 //
 // A session checks FENCE key token [ATTACH] command in two parts. Permissions apply separately to the
 // lease and to the command. Routing and all other checks apply to the whole, which is a write.
+//
+// With ATTACH, the written keys are deleted when the lease ends. FENCE may itself be wrapped in
+// ONCE, which stores the reply under an ID, so that a retry gets that reply instead of running
+// again.
 
 const (
 	errFenceNested = "ERR FENCE inside MULTI is not allowed: use FENCE key token MULTI to begin a fenced transaction"
@@ -123,11 +127,12 @@ func (s *Session) reachingAnyKey(inner *Node, at slotLocation) slotLocation {
 	return at
 }
 
-// leaseOnly returns the arguments of FENCE with the lease as their only key.
+// leaseOnly returns the arguments of FENCE with the lease as their only key, for checking
+// permissions on the lease alone. MULTI stands in for the command, because it has no keys.
 func leaseOnly(args [][]byte) [][]byte { return append(slices.Clip(args[:3]), multiName) }
 
 // Unwrap returns what a user must be permitted to run for a call: the call itself, or the parts of
-// ONCE and FENCE. It omits a part that names no valid command.
+// ONCE and FENCE. It omits a part that names no valid command. ACL DRYRUN uses it.
 func (s *Server) Unwrap(node *Node, args [][]byte) iter.Seq2[*Node, [][]byte] {
 	return func(yield func(*Node, [][]byte) bool) {
 		for problem := ""; problem == ""; node, problem = lookup(s.opts.Table, args) {

@@ -37,8 +37,8 @@ type output struct {
 
 // outputMemory is the memory accounting that the outputs of all sessions share.
 type outputMemory struct {
-	buffers   *budget.Budget // See reply_budget.go.
-	large     *budget.Budget // See large_replies.go.
+	buffers   *budget.Budget // Limits the reply buffers of all clients; see reply_budget.go.
+	large     *budget.Budget // Makes large reads wait for memory; see large_replies.go.
 	largeSeen *atomic.Bool   // Set by the first large reply.
 }
 
@@ -56,8 +56,9 @@ func (o *output) unwritten() int { return len(o.Buf) + len(o.attached.value) + o
 // due reports whether so much has been collected that it should be written before more commands run.
 func (o *output) due() bool { return o.unwritten() >= knob.FlushAt.Of(flushAt) }
 
-// placeMessages puts the messages that have arrived so far after the replies in the buffer. The buffer
-// must end with a complete reply.
+// placeMessages puts the messages that have arrived so far after the replies in the buffer. While
+// commands run, the queue holds push messages back, so that none splits a reply. The session calls
+// this where they must precede its next reply. The buffer must end with a complete reply.
 func (o *output) placeMessages() {
 	if n := o.queue.place(o.Buf[o.queued:]); n > 0 {
 		o.queued, o.messages = len(o.Buf), o.messages+n
@@ -85,7 +86,8 @@ func (o *output) write() {
 	o.queue.write(progress, o.Buf[o.queued:at], o.attached.value, o.Buf[at:])
 }
 
-// beginStream sends the replies without the held messages. It precedes calls of outputQueue.stream.
+// beginStream sends the replies, but keeps holding push messages back. It precedes calls of
+// outputQueue.stream, which send a reply such as an RDB file in parts that no message may split.
 func (o *output) beginStream() {
 	o.queue.stream(o.Buf[o.queued:]) // If it fails, so do the later calls.
 	o.recycle()

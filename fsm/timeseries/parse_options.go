@@ -12,6 +12,10 @@ import (
 // Redis searches all arguments for the first occurrence of each option, and separately takes all
 // pairs after LABELS as labels. Clients therefore send options on both sides of the labels. Here,
 // an option is recognized only in the place of a label's name, so that no key or value can be one.
+//
+// Older feature levels have simpler rules (p.earlier), which must remain so that old log entries
+// keep their effect. Under those, no label is also an option, and the last of a repeated option
+// counts. Under the current rules, the first counts, as in Redis. p.applies decides that.
 
 // A writeParser reads the options of the commands that can create a series.
 type writeParser struct {
@@ -39,7 +43,9 @@ func (p *writeParser) keyword(arg []byte) string {
 	return ""
 }
 
-// finish reads all remaining arguments.
+// finish reads all remaining arguments. Under the current rules, it skips empty ones, which
+// programs send in place of an unused option, and leaves it to the caller to validate the settings
+// before it creates a series.
 func (p *writeParser) finish() (Write, error) {
 	for p.skipEmpty(); p.more(); p.skipEmpty() {
 		switch word := p.keyword(p.rest[0]); {
@@ -60,7 +66,8 @@ func (p *writeParser) finish() (Write, error) {
 	return p.w, p.err
 }
 
-// checked also validates the settings for a missing series.
+// checked returns w with err, or else with the result of validating the settings that a new series
+// would get.
 func checked(w Write, err error) (Write, error) { return w, cmp.Or(err, w.Config.Check()) }
 
 // option reads the arguments of an option.
@@ -80,6 +87,8 @@ func (p *writeParser) option(word string) {
 	case "ON_DUPLICATE":
 		w.Override = p.policy()
 	case "TIMESTAMP":
+		// Remember the position, so that a "*" there can be replaced with the actual time when the
+		// command is logged or propagated.
 		w.TimeArg = p.args - len(p.rest)
 		w.Time = p.timeOrNow(p.now)
 	}
@@ -90,7 +99,8 @@ func (p *writeParser) option(word string) {
 
 func (p *parser) policy() Policy { return block + Policy(p.choice(errPolicy, policyNames...)) }
 
-// labels reads pairs, and applies those that are also options.
+// labels reads the pairs after LABELS. A pair such as RETENTION 1000 is stored as a label and also
+// applied as an option, as in Redis.
 func (p *writeParser) labels() {
 	var all []keyspace.Label
 	for p.more() && !p.endsLabels() {
@@ -107,6 +117,9 @@ func (p *writeParser) labels() {
 }
 
 // endsLabels reports whether the next argument is an option that does not also serve as a label.
+// IGNORE and ON_DUPLICATE in upper case always are. Other words could be the name of a label, so
+// what follows them decides. An empty argument, COMPRESSED or UNCOMPRESSED ends the labels if it
+// comes last or before an option. IGNORE in another spelling does if two valid values follow.
 func (p *writeParser) endsLabels() bool {
 	switch name := p.rest[0]; {
 	case string(name) == "IGNORE", string(name) == "ON_DUPLICATE":
@@ -127,8 +140,9 @@ func (p *writeParser) tryOption() writeParser {
 	return trial
 }
 
-// labelAsOption applies the next pair if it is an option. An invalid value is an error only after a
-// name in upper case, so that labels such as "encoding utf8" remain possible.
+// labelAsOption applies the next pair if it is an option, and leaves it to be read as a label too.
+// An invalid value is an error only after a name in upper case, so that labels such as "encoding
+// utf8" remain possible.
 func (p *writeParser) labelAsOption() {
 	if p.keyword(p.rest[0]) == "" {
 		return

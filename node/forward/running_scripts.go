@@ -13,7 +13,8 @@ import (
 )
 
 // This file finds and kills running scripts on a server with several shards. Most scripts run at a
-// primary. Cross-shard reads and dry runs use the node of their client, which may lead no shard.
+// primary. Cross-shard reads, and the dry runs that find out which keys a script uses, run at the
+// node of their client, which may lead no shard.
 
 // SvcKill kills a script on a node: "SCRIPT" or "FUNCTION" -> the client's reply. An empty request
 // returns the start of the node's oldest script, if it runs any (8 bytes, Unix ms). Releases before 0.8.0

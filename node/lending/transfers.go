@@ -44,6 +44,7 @@ func (l *Coordinator) noteTransfers(units []*fsm.Unit, values []fsm.HeldKey, beg
 	}
 	l.transfers.values.Add(int64(len(keys)))
 	l.transfers.bytes.Add(int64(size))
+	// Attach the report to an operation that uses the first large key, or else to the first one.
 	op := &units[0].Ops[0]
 	for _, u := range units {
 		if slices.ContainsFunc(u.Ops[0].NeededKeys(fsm.MostDatabases), func(k fsm.NeededKey) bool { return bytes.Equal(k.Key, keys[0]) }) {

@@ -29,7 +29,7 @@ type request struct {
 	Shard   uint32
 	Catalog catalog.Catalog    // Applied only if it tells the shard something new.
 	Message fsm.CaptureMessage // May be nil.
-	Key     *streamKey         // Asks for status.Marked.
+	Key     *streamKey         // Asks whether this key is a capture's stream; see status.Marked.
 	Known   uint64             // The digest of a catalog that the reply may omit.
 }
 
@@ -54,9 +54,9 @@ type status struct {
 
 // outboxStatus describes one capture in one shard.
 type outboxStatus struct {
-	Epoch    capture.Epoch
-	Last     capture.Cursor
-	Vector   capture.Vector
+	Epoch    capture.Epoch  // A period in which no change was lost.
+	Last     capture.Cursor // The position of the outbox's newest item.
+	Vector   capture.Vector // The latest items of any shard that may be undelivered.
 	Bytes    int
 	Stream   *fsm.StreamStatus // Nil unless the shard has the stream.
 	Occupied bool              // Another key has the stream's name.
@@ -76,7 +76,8 @@ type knownCatalog struct {
 	digest uint64
 }
 
-// ask sends a request to a shard's primary.
+// ask sends a request to a shard's primary. If the shard refuses the message with ERR, that is
+// final (RefusedError). Any other refusal is reported as errMigrating.
 func (c *Captures) ask(ctx context.Context, req request) (*status, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -130,6 +131,7 @@ func (c *Captures) serveStatus(_ context.Context, _ string, body []byte) ([]byte
 	if err != nil {
 		return nil, err
 	}
+	// Log the sender's catalog if it is newer than the shard's, or differs at the same version.
 	if _, own := roleOf(g); req.Message == nil && req.Catalog.Contradicts(own) {
 		req.Message = fsm.HearCatalog(req.Catalog)
 	}

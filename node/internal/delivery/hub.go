@@ -183,7 +183,8 @@ func (h *Hub) Publish(kind Kind, channel, payload []byte) int64 {
 }
 
 // Emit delivers a message that a shard has caused, without waiting. Calls for the entries of one
-// shard must be in log order. answered means that this node answers the client that caused it.
+// shard must be in log order, and at.Index is 0 if no entry caused the message. answered means that
+// this node answers the client that caused it.
 //
 // A follower only keeps the message in the shard's backlog, to send it if it becomes the primary
 // (backlog.go). A former primary that still answers the client sends it anyway.
@@ -228,7 +229,8 @@ func (h *Hub) markLocked(l *link) {
 	h.pending.Store(true)
 }
 
-// Request has one node execute a request in order with the messages, without waiting. done gets the
+// Request has one node execute a request in order with the messages, without waiting. CLIENT
+// TRACKING uses it for invalidations that are redirected to a client of that node. done gets the
 // result, or 0 if there is none. It is called under a lock and must not block.
 func (h *Hub) Request(node string, request []byte, done func(result int64)) {
 	h.mu.Lock()
@@ -244,7 +246,9 @@ func (h *Hub) Request(node string, request []byte, done func(result int64)) {
 	}
 }
 
-// Lead must be called before this node serves a shard, after it has applied all earlier entries.
+// Lead must be called before this node serves a shard, after it has applied all earlier entries. It
+// announces the new primary to the nodes with listeners, so that those with CLIENT TRACKING clients
+// subscribe to its changes. Then it sends the shard's backlog.
 func (h *Hub) Lead(group uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -277,7 +281,9 @@ func (h *Hub) backlogLocked(group uint32) *backlog {
 	return b
 }
 
-// resendLocked sends the messages that a former primary may not have delivered.
+// resendLocked sends the messages that a former primary may not have delivered. It announces them
+// with kindResend, so that a receiver which has already missed messages can discard these instead
+// of delivering them out of order (inbox.beginResend).
 func (h *Hub) resendLocked(b *backlog) {
 	records := b.take()
 	if n := len(records); n > 0 {

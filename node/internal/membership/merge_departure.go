@@ -97,6 +97,7 @@ func (dp *Departures) serve(_ context.Context, from string, req []byte) ([]byte,
 			d.Of = *of // This node is still waiting for its primary.
 		}
 	}
+	// Take along only slots that an operator has assigned (Claimed), not those served by default.
 	if d.Slots = nil; m.Claimed {
 		d.Slots = slots.RangesWhere(func(slot int) bool { g := m.Serving(slot); return g != nil && g.Preferred == self.ID })
 	}
@@ -160,7 +161,9 @@ func (dp *Departures) depart(d departure) {
 	}
 }
 
-// arrive joins the target cluster and restores this node's role as a replica, if it had one.
+// arrive joins the target cluster and restores this node's role as a replica, if it had one. It
+// joins through a meeting, the background work of CLUSTER MEET, and then waits up to goesOn for its
+// primary to join too.
 func (dp *Departures) arrive(ctx context.Context, d departure) error {
 	m, err := dp.join.beginMeeting(d.To, false)
 	if err != nil {

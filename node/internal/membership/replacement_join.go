@@ -19,6 +19,10 @@ import (
 // cluster therefore send probes (also called calls) to the address of each missing member (its
 // place); see replacement.go. This file is the new node's side: it waits briefly for a probe, and
 // then joins that cluster to replace the missing member.
+//
+// A cluster also probes addresses that a member has left, because it moved or was removed
+// (probeTarget.Left). There is nobody to replace there, but clients may still know the address, so
+// a new node at it gives up its slots instead of accepting their writes.
 
 const (
 	// callsCome is how long a new node waits for probes before it creates a cluster. It covers
@@ -177,7 +181,8 @@ func (r *Replacement) yieldToProbe(call probeRequest) {
 	}
 }
 
-// unclearIn returns the probe after which a cluster may have added this node, or nil.
+// unclearIn returns the probe after which a cluster may have added this node, or nil. That happens
+// if a join request ends without a definite answer (errUnclear).
 func (v *probeState) unclearIn(cluster string) *probeRequest {
 	if call := v.unclear.Load(); call != nil && call.Cluster == cluster {
 		return call

@@ -54,7 +54,9 @@ func NewReplication(n core.MapWriter, replicas *core.Replicas,
 		host: host, began: time.Now()}
 }
 
-// RegisterServices registers this part's handlers on the peer port.
+// RegisterServices registers this part's handlers on the peer port. With them, a primary that shuts
+// down permits its only replica to take over, and revokes that after its restart
+// (pair_handover.go).
 func (r *Replication) RegisterServices() {
 	if !r.n.ClusterMode() {
 		r.n.Mux.Handle(core.SvcEntrust, r.serveEntrust)
@@ -214,7 +216,8 @@ type Replica struct {
 }
 
 // Replicas queries the replicas and returns those that respond. It returns nil unless this node
-// leads a plain-mode cluster.
+// leads a plain-mode cluster. In a cluster that was formed by configuration, it leaves out the
+// followers that did not join through REPLICAOF, because they report the role master.
 func (r *Replication) Replicas() (all []Replica) {
 	f := r.forwarder.Group()
 	if f == nil {

@@ -12,6 +12,14 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// This file implements CLUSTER ADDSLOTS and DELSLOTS, and starts, steers and cancels slot
+// migrations. All nodes share one replicated slot map, so a command at one node applies to the
+// whole cluster. A migration is only recorded in that map here, and its source shards carry it out.
+//
+// Until an operator assigns slots, the map is not Claimed, and all slots are served by default. The
+// commands that assign and unassign slots keep this node from joining another cluster meanwhile
+// (BlockJoins), because their changes would be lost.
+
 // Slots implements the operator commands that assign, unassign and move slots.
 type Slots struct {
 	n         core.MapWriter
@@ -19,8 +27,8 @@ type Slots struct {
 	join      slotsJoin
 	bootstrap slotsBootstrap
 
-	assigning assigning
-	released  releasedSlots
+	assigning assigning     // Queued assignments of single slots; see setslot.go.
+	released  releasedSlots // Slots that were unassigned through other nodes; see delslots.go.
 }
 
 // The methods of other parts that Slots calls.
@@ -48,7 +56,7 @@ func (s *Slots) RegisterServices() {
 }
 
 // AddSlots implements CLUSTER ADDSLOTS. redis-cli --cluster fix sends one slot at a time, so a
-// rapid sequence of single slots is batched.
+// rapid sequence of single slots goes to SetSlot, which queues them and assigns them in batches.
 func (s *Slots) AddSlots(ctx context.Context, ranges []slots.Range) error {
 	inRow := time.Since(s.assigning.lastAdded()) < rowEnds
 	defer s.assigning.noteAdded()
@@ -66,6 +74,8 @@ func (s *Slots) AddSlots(ctx context.Context, ranges []slots.Range) error {
 	if err := s.n.ConfirmMaster(ctx, s.n.ID()); err != nil {
 		return err
 	}
+	// The first explicit assignment ends the default. Unassign the slots that are served only by
+	// default, so that the requested ones are free.
 	if s.join.Pristine() || !s.n.Map().Claimed {
 		if err := s.join.ReleaseDefaultSlots(ctx); err != nil {
 			return err
@@ -100,13 +110,16 @@ func (s *Slots) DelSlots(ctx context.Context, ranges []slots.Range) error {
 		if its == nil {
 			continue
 		}
-		// Scripts for Redis send the command to all nodes at once, so another node may have done
-		// it.
+		// Ask the shard to give up its part of the slots. A failure does not matter if they are
+		// unassigned anyway: scripts for Redis send the command to all nodes at once, so another
+		// node may have done it.
 		if err := s.leaders.CallWithRetry(ctx, id, core.SvcGive, GiveRequest{Group: id, Slots: its}); err != nil && !s.n.NewestHas(ctx, unserved(its)) {
 			return err
 		}
 	}
-	// Wait for the map, or this node would attribute the change to another node.
+	// For those scripts, a node accepts one DELSLOTS for slots that another node has unassigned
+	// (s.released). This node has had its command, so it forgets the slots. Wait for the map first,
+	// or this node would attribute the change to another node.
 	s.n.NewestHas(ctx, unserved(ranges))
 	s.released.forget(ranges)
 	return nil

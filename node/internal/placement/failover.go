@@ -221,6 +221,7 @@ func (ld *Leadership) lead(ctx context.Context, to string) error {
 	case node.Witness:
 		return errors.New("a witness cannot serve clients")
 	}
+	// Only a voter can lead. For any other node, this requests a promotion and fails the attempt.
 	if err := ld.letVote(g.Members(), to, g.Serving()); err != nil {
 		return err
 	}
@@ -235,7 +236,8 @@ func (ld *Leadership) serveLead(ctx context.Context, _ string, req []byte) ([]by
 	return nil, ld.answerLead(ctx, r)
 }
 
-// answerLead handles a leadRequest at this node.
+// answerLead handles a leadRequest at this node. A request that names this node transfers nothing,
+// so it only tests whether this node leads; confirm relies on that.
 func (ld *Leadership) answerLead(ctx context.Context, r leadRequest) error {
 	g := ld.n.Groups()[core.PlainGroup]
 	if r.After != 0 && r.Node == ld.n.ID() && g != nil && store.HistoryOf(g).Served() > r.After {

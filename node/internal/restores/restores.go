@@ -64,8 +64,9 @@ func (r *Restores) Abort(ctx context.Context, id uint64) ([]staging.Status, erro
 	return r.askAll(ctx, request{id, stageStep, fsm.AbortStage(id)})
 }
 
-// Commit switches all shards to their staged data if that fits, and returns warnings. It does not wait
-// until the data is loaded.
+// Commit switches all shards to their staged data if that fits into maxmemory and the memory of
+// each node, and returns warnings. If it fits only without the entries of change capture streams,
+// those are dropped (verdict.trim). Commit does not wait until the data is loaded.
 func (r *Restores) Commit(ctx context.Context, id uint64) (warnings []string, err error) {
 	all, err := r.Status(ctx, id)
 	if staging.AnyCommitted(all) {
@@ -113,7 +114,11 @@ func staged(all []staging.Status) error {
 	return nil
 }
 
-// Merge adds encoded staging.Hidden values to the live data.
+// Merge implements STAGE MERGE, which is not a step of an atomic restore. It serves restores that
+// write key by key with RESTORE, which cannot write a backup's hidden metadata: the stored replies
+// of ONCE and the last fencing token of each slot. Merge adds these (encoded staging.Hidden values)
+// to the live data of their shards, so that a retried command does not run twice and no token is
+// issued again.
 func (r *Restores) Merge(ctx context.Context, values []byte) error {
 	parts := map[uint32][]byte{}
 	for in := (wire.Reader{Rest: values}); len(in.Rest) > 0; {
