@@ -16,7 +16,8 @@ import "github.com/quorate/quorate/slots/hashslot"
 // a savepoint for every transaction would copy every small value that it changes.
 
 // writeNeeds returns how many bytes the writes of op allocate if each sees the current values. It
-// depends only on what is logged.
+// depends only on what is logged. Only commands that can allocate far more than their arguments,
+// such as SETBIT or COPY, have an estimate (declaresNeeds), and the others count as 0.
 func (m *Machine) writeNeeds(op *Op) (total int64) {
 	switch {
 	case op.Tx == nil && (op.Cmd == nil || op.Cmd.Write == nil):
@@ -24,7 +25,7 @@ func (m *Machine) writeNeeds(op *Op) (total int64) {
 	case op.Tx == nil && !Wraps(op.Cmd):
 		return m.Needs(op)
 	}
-	var swaps origins
+	var swaps origins // After SWAPDB, a command sees values that are still in another database now.
 	charged := map[watchedKey]int64{}
 	op.eachWrite(func(op *Op) {
 		if op.Cmd.Name == "SWAPDB" {
@@ -58,7 +59,15 @@ func (o *Op) eachWrite(visit func(*Op)) {
 }
 
 // checksEachStep reports whether a transaction, or a command that wraps several, needs a savepoint
-// because writeNeeds may be too low for it.
+// because writeNeeds may be too low for it. That is so if a command with an estimate may use a
+// value that does not exist yet:
+//   - an earlier script, or a command such as SWAPDB, may have changed any key;
+//   - one of its keys may have received the value of another key;
+//   - it copies or rebuilds a value that an earlier command has changed;
+//   - it finds keys by a pattern, as SORT does, after any write.
+//
+// A script also needs one when memory is nearly exhausted, because it is undone if the data has
+// grown.
 func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 	if m.allowance == 0 {
 		return false
@@ -114,11 +123,16 @@ func SendSharedSources(keys []NeededKey, ops []*Op) {
 	}
 }
 
-// WriteBackBytes estimates by how much a cross-shard operation makes its participants grow.
+// WriteBackBytes estimates by how much a cross-shard operation makes its participants grow. They
+// cannot refuse the new values (write-backs) after the commit, and this shard holds those until
+// they are delivered. Its primary therefore includes them in the memory that it reserves before it
+// logs the operation.
 func (m *Machine) WriteBackBytes(op *Op) (total int64) {
 	if op.Borrowed == nil {
 		return 0
 	}
+	// sizes starts with the values that participants have kept instead of sending them. Only growth
+	// beyond those counts.
 	sizes := map[watchedKey]int64{}
 	for i := range op.Borrowed.Loans {
 		kept, _ := op.Borrowed.Loans[i].Prepared()

@@ -15,7 +15,8 @@ import (
 // commands therefore follow it, for "quorate log dump". No release reads them when it applies the
 // message, so they need no feature level.
 
-// Describing appends to a result of SetIndexes the commands that lead from old to next.
+// Describing appends to a result of SetIndexes the commands that lead from old to next. It omits
+// the remaining commands once it has added catalog.MaxIndexBytes.
 func (msg CaptureMessage) Describing(old, next []catalog.Index) CaptureMessage {
 	limit := len(msg) + catalog.MaxIndexBytes
 	for _, e := range indexedit.Diff(old, next) {

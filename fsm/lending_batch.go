@@ -10,13 +10,22 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// A cross-shard transaction locks its keys in the other shards (participants), and runs in one
+// entry of the coordinating shard. Borrowed holds its ID and the values that the participants have
+// transferred.
+//
 // This file batches the cross-shard transactions of several clients that need the same keys. They
 // share one lock set per participant, and one entry in the coordinating shard.
 //
 // Each transaction is a separate operation with its own client, user, database, replies and
 // outcome. The first carries the transferred keys, which stay in the keyspace until the last has
 // run. Nothing else runs in between. If the first is rejected, all are. If one is rolled back, so
-// are the later ones (savepoint.go).
+// are the later ones (savepoint.go). That happens, for example, if a script uses a key that is not
+// here: it is undone, and replies with a request for that key, so that the next attempt can lock
+// it.
+//
+// A batch can also hold the pipelined scripts of one client (Pipeline). To keep their order, each
+// script but the first has the flag "follows", and runs only if the previous one has run.
 //
 // The alternative was one operation with markers between the transactions. Every decision about an
 // operation, such as the check for memory, would then need a variant for a part of one. Keeping the
@@ -54,9 +63,11 @@ func (u *Unit) multiClient() bool {
 }
 
 // join runs a later transaction of a batch on the keys that the first has installed. slots are
-// those of the coordinating shard's own keys.
+// those of the coordinating shard's own keys. It returns TxRan if the transaction has a reply,
+// TxUnserved if one of those slots has left the shard, and TxAgain if the transaction has had no
+// effect and can be retried.
 func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()) Outcome {
-	b := l.step
+	b := l.step // The batch that the first transaction has started.
 	if b == nil || b.tx.ID != id || b.joiners == 0 {
 		return TxOver // The first transaction was rejected.
 	}
@@ -74,7 +85,7 @@ func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()
 		outcome = TxAgain
 	case !l.servesAll(slots):
 		b.stopPipeline()
-	case l.outgrown(b):
+	case l.outgrown(b): // The changes to send back to the participants have become too large.
 		outcome = TxAgain
 		b.stopPipeline()
 	default:
@@ -93,6 +104,9 @@ func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()
 // joined reports whether further transactions will share the keys of the running one.
 func (l *KeyLoans) joined() bool { return l.step != nil && l.step.joiners > 0 }
 
+// A batch is forwarded if another node leads the coordinating shard. Each client's protocol and ID
+// must then reach that node, and each client's replies must come back separately.
+//
 // In a forwarded batch, appendClients adds a u8 for Borrowed.Now, a uvarint count, and for each
 // operation u8 protocol and uvarint client. The count is 0 unless the batch is from Together. If a
 // protocol has followsBit, the output of appendPipeline comes last.
@@ -153,7 +167,8 @@ func (u *Unit) LimitReplies(meter resp.Meter, room func(bytes int64) bool) {
 }
 
 // PackReplies encodes the outcomes and replies of all clients into u.Reply, if the batch is from
-// Together.
+// Together. That copies the replies, so a large one is replaced by an error if there is no memory
+// for the copy.
 func (u *Unit) PackReplies() {
 	if !u.multiClient() {
 		return

@@ -15,6 +15,10 @@ import (
 // the slots once, and Again then resends the keys that have changed. It is not replicated, and ends
 // if the primary changes.
 //
+// A large value is sent in parts, and starts again if it changes meanwhile. A key for which that
+// keeps happening is "hot". It is put off until the slots are sealed, which means that the shard
+// has stopped serving them (migration_large_values.go).
+//
 // The alternative was to stream the write commands, as for a Redis replica. They would have to be
 // ordered against the scan, and a counter that is incremented a thousand times would be sent a
 // thousand times.
@@ -31,17 +35,17 @@ type Outgoing struct {
 
 	// InParts means that the target accepts large values in parts; see migration_large_values.go.
 	InParts   bool
-	parts     *movedParts // The value that is being sent in parts, or nil.
-	hot       map[watchedKey]*hotKey
-	sealed    bool   // The slots no longer accept writes.
-	sentEpoch uint64 // The region membership epoch that was last sent; see appendStanding.
+	parts     *movedParts            // The value that is being sent in parts, or nil.
+	hot       map[watchedKey]*hotKey // The large values whose copy had to start again.
+	sealed    bool                   // The slots no longer accept writes.
+	sentEpoch uint64                 // The last sent version of the region's role; see Next.
 
 	scriptsSent int            // the length of the script cache's prefix that was sent: see script_moved.go
 	lastScript  *script.Script // the last script of that prefix
 }
 
-// copyAgain marks a key as dirty if its slot is being copied. Machine.modified does that for
-// ordinary changes.
+// copyAgain marks a key as dirty if its slot is being copied. It is for the changes that bypass
+// Machine.modified, such as those to hidden metadata keys.
 func (tr *Transfer) copyAgain(db int, key []byte) {
 	if tr.outgoing != nil {
 		tr.outgoing.changed(db, key)
@@ -76,7 +80,7 @@ func (o *Outgoing) changed(db int, key []byte) {
 	}
 }
 
-// Dirty returns the number of keys that Again has to send, excluding those that Hot reports.
+// Dirty returns the number of keys that Again has to send, excluding hot keys that are put off.
 func (o *Outgoing) Dirty() int {
 	n := len(o.dirty)
 	for key := range o.hot {
@@ -95,6 +99,10 @@ var ErrOutgoingLost = errors.New("the state was replaced while keys were copied"
 //
 // A slot is scanned backwards. A deletion moves the slot's last key into the gap, so a key may be
 // sent twice, but is never skipped.
+//
+// If the server is one of several regions, a chunk of Next or Again starts with this region's role
+// whenever that has changed (appendStanding). The target might otherwise accept writes to the slots
+// after another region has become the primary region.
 func (o *Outgoing) Next(dst []byte, bytes int) (_ []byte, keys int, more bool, err error) {
 	if o.lost {
 		return dst, 0, false, ErrOutgoingLost
@@ -107,7 +115,8 @@ func (o *Outgoing) Next(dst []byte, bytes int) (_ []byte, keys int, more bool, e
 	var warmer keyspace.Warmer
 	for {
 		if o.db >= o.m.ks.Databases() {
-			o.db = keyspace.Aside // This comes last. Keys of databases created later are dirty.
+			// The hidden metadata database comes last. Keys of databases created later are dirty.
+			o.db = keyspace.Aside
 		}
 		for ; o.slot < hashslot.Count && o.m.ks.DB(o.db).Len() > 0; o.slot++ {
 			if !o.slots.Has(uint16(o.slot)) {
@@ -199,10 +208,14 @@ const (
 	partOfKey
 )
 
-// scriptTimeKind is followed by the source shard's script time instead of a key: see script_time.go.
+// scriptTimeKind is followed by the source shard's script time instead of a key. That is the
+// counter from which TIME gives each logged script a unique microsecond. The target continues from
+// it, so that scripts on the moved keys do not see a time twice. See script_time.go.
 const scriptTimeKind byte = 8
 
-// capturesKind is followed by a CaptureMessage instead of a key.
+// capturesKind is followed by a CaptureMessage instead of a key. Once the slots are sealed, it
+// gives the target the definitions of indexes and change captures (CHANGES), and tells it which
+// captured changes must be delivered before its own.
 const capturesKind byte = 10
 
 // appendScriptTime appends the shard's script time once no script can use the slots any more.
@@ -268,11 +281,13 @@ func (tr *Transfer) KeysIn(slots *SlotSet) (n int) {
 	return n
 }
 
-// Libraries returns the code of the function libraries.
+// Libraries returns the code of the function libraries. They belong to no slot, so a migration
+// sends them to the target separately from the keys.
 func (tr *Transfer) Libraries() []string { return tr.m.libraries.codes() }
 
-// ReplaceLibraries returns the operations that replace all function libraries of a shard. Unlike
-// FUNCTION LOAD, FUNCTION RESTORE accepts a library that only the other Lua engine can load.
+// ReplaceLibraries returns the operations that replace all function libraries of a shard. There are
+// two Lua engines, and the feature level selects one (script_engine.go). Unlike FUNCTION LOAD,
+// FUNCTION RESTORE also accepts a library that only the other engine can load.
 func ReplaceLibraries(codes []string) []Op {
 	args := [][]byte{[]byte("FUNCTION"), []byte("RESTORE"), rdb.AppendFunctions(nil, codes), []byte("FLUSH")}
 	return []Op{{Tx: []Op{{Cmd: findWrite(args), Args: args, Slot: -1}}, Slot: -1}}

@@ -96,9 +96,12 @@ func (p *ScratchPool) fill(s *scratch, level rules.Level, values []HeldKey) erro
 }
 
 // identify finds out whether a value is the stream of a change capture (CHANGES CREATE), and if so,
-// gives the machine its definition. That takes a request to the key's shard, so it asks only if the
-// sequence part of the last ID equals the number of entries ever added, as it does in a capture's
-// stream. That is never so with the IDs that XADD generates.
+// gives the machine its definition. Reading such a stream requires permission for all keys that the
+// capture records, which the machine could not check otherwise.
+//
+// Finding out takes a request to the key's shard, so it asks only if the sequence part of the last
+// ID equals the number of entries ever added, as it does in a capture's stream. That is never so
+// with the IDs that XADD generates.
 func (p *ScratchPool) identify(s *scratch, h *HeldKey, v *keyspace.Value) error {
 	if v.Kind() != keyspace.KindStream || p.opt.CaptureAt == nil || !s.level.Has(rules.Captures) {
 		return nil
@@ -133,7 +136,7 @@ func (s *scratch) has(db int, key []byte) bool {
 	if s.given == nil {
 		s.given = make(map[watchedKey]struct{}, len(s.keys))
 		for i := range s.keys {
-			if k := &s.keys[i]; k.mode.permits(false) {
+			if k := &s.keys[i]; k.mode.permits(false) { // Its value was not left out.
 				s.given[watchedKey{k.DB, string(k.Key)}] = struct{}{}
 			}
 		}
@@ -170,7 +173,8 @@ func movable(c *Command, args [][]byte) bool {
 }
 
 // Movable reports whether the operation only reads the values of its keys, so that a ScratchPool
-// can run it.
+// can run it. A command that derives keys from a pattern, such as SORT_RO with BY, qualifies only
+// after an earlier attempt has found such keys (Also).
 func (o *Op) Movable() bool {
 	if o.Cmd != nil {
 		return movable(o.Cmd, o.Args) || o.Cmd.Read != nil && o.looksUp() && len(o.Also) > 0
@@ -217,9 +221,11 @@ type Blocked struct {
 }
 
 // Wait tries a blocking command on values, discards its effects, and returns what it would block
-// on. b is nil if the command can be served or fails. waited is the previous result if the command
-// is already blocked. gone may then be the error reply that ends the wait because a key was
-// deleted.
+// on. No single shard can tell that if the keys are in several, so the client's node uses the
+// result to decide whether to run the command or to wait.
+//
+// b is nil if the command can be served or fails. waited is the previous result if the command is
+// already blocked. gone may then be the error reply that ends the wait because a key was deleted.
 func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules.Level, now int64) (b *Blocked, gone []byte, err error) {
 	s := p.take()
 	defer func() {

@@ -19,6 +19,9 @@ import (
 // shards, and regions exchange their writes asynchronously, as deltas ("pieces"). Each hash slot
 // has a version vector, which tells which writes of each region it contains. A view is a hash of
 // the region membership. If a question has one, only answers with the same view are accepted.
+//
+// The results serve the status and heartbeats of a region, and decisions such as whether a region
+// has caught up enough to become the primary region.
 
 // runOne executes an operation in this region, and returns its string or integer reply.
 func runOne(server Server, op fsm.Op) ([]byte, error) {
@@ -63,8 +66,10 @@ func askLocal(server Server) asker {
 const writeBackTimeout = 10 * time.Second
 
 // afterWriteBacks returns an asker that repeats a question until the shard has released the key
-// locks that it held at the first answer. A cross-shard transaction is acknowledged before its
-// write-backs produce their deltas, so an earlier answer could omit acknowledged writes.
+// locks that it held at the first answer. A cross-shard transaction is acknowledged before it
+// writes the new values back to the shards in which it has locked keys. Only those write-backs
+// produce the deltas of those keys, so an earlier answer could omit acknowledged writes.
+// Answer.Loan is the log index of the shard's oldest such lock, or 0.
 func (ask asker) afterWriteBacks() asker {
 	return func(ctx context.Context, slot uint16, question []byte) ([]byte, error) {
 		var first uint64
@@ -133,8 +138,9 @@ func asking(kind pieces.Kind, view uint64) func(*pieces.Slots) *pieces.Question 
 	}
 }
 
-// latestComplete returns the latest plausible pieces.Answer.Complete, in Unix ms. A later value was
-// recorded while the clock was wrong.
+// latestComplete returns the latest plausible pieces.Answer.Complete, which is the time (Unix ms)
+// up to which a shard has received all writes of the primary region. A later value was recorded
+// while the clock was wrong.
 func latestComplete() int64 { return time.Now().Add(time.Second).UnixMilli() }
 
 // regionTotals holds the combined answers of a region's shards.
@@ -150,8 +156,10 @@ func (t *regionTotals) hasLibrariesOf(source *regionTotals) bool {
 	return t.Libraries == source.Libraries && (!t.librariesDiffer || source.librariesDiffer)
 }
 
-// totals sums the metrics of all shards. Complete is the earliest of their times, and Libraries is
-// the digest of the shard with slot 0. During a slot migration, keys may be counted twice.
+// totals sums the metrics of all shards: Keys, Writes (the sum of the version vectors) and Missing
+// (the slots that have not been replicated to the region yet). Complete is the earliest of their
+// times, or 0 if one is unknown. Libraries is the digest of the function libraries in the shard
+// with slot 0. During a slot migration, keys may be counted twice.
 func (ask asker) totals(ctx context.Context, view uint64) (sum regionTotals, err error) {
 	first := true
 	err = ask.all(ctx, pieces.AllSlots(), asking(pieces.Totals, view), func(a *pieces.Answer, its pieces.Slots) error {
@@ -168,7 +176,7 @@ func (ask asker) totals(ctx context.Context, view uint64) (sum regionTotals, err
 		}
 		sum.librariesDiffer = sum.librariesDiffer || a.Libraries != sum.Libraries
 		sum.Keys, sum.Writes, sum.Missing, sum.Complete = sum.Keys+a.Keys, sum.Writes.Plus(a.Writes), sum.Missing+a.Missing, min(sum.Complete, a.Complete)
-		if a.View == 0 {
+		if a.View == 0 { // A shard that has no membership yet must not look up to date.
 			sum.Missing++
 		}
 		return nil

@@ -19,7 +19,14 @@ import (
 // together with the rest of their transaction, whose tag (Bonds) they share.
 //
 // This file handles the deltas that a stream receives. Each is applied immediately if possible.
-// Otherwise it waits in the reorder buffer, or its slot is copied in full.
+// Otherwise it waits in the reorder buffer, or its slot is copied in full. A copy (stream.miss
+// schedules one) is the remedy if a delta is missing, or was too large to be sent and has no Body.
+//
+// With a single primary region, the deltas of a slot form one sequence. In an active-active
+// database (state.Merges), each writer has its own. A writer is an incarnation (Life) of a region,
+// which lasts until the region is restored or removed. Piece.Before is the previous timestamp in
+// the sequence. With several writers, Piece.Seen is the slot's version vector at the writer, which
+// names the writes that the delta depends on.
 //
 // Fetching is counted in rounds. A round ends when all streams from a region have fetched every
 // write that it had begun before the round. That tells the shard when to stop waiting for the rest
@@ -63,6 +70,8 @@ func (s *stream) receiveDeltas(ctx context.Context, a *pieces.Answer) error {
 	for slot := range missed.All() {
 		s.miss(slot)
 	}
+	// plain means that the deltas can be proposed unchecked: there is one writer, nothing is
+	// buffered, and none has a transaction tag. The state machine rejects those that leave a gap.
 	now, plain := []*pieces.Piece(nil), !s.state.Merges && len(waiting) == 0
 	for i := range a.Pieces {
 		p := &a.Pieces[i]
@@ -85,6 +94,8 @@ func (s *stream) receiveDeltas(ctx context.Context, a *pieces.Answer) error {
 		if err != nil {
 			return s.removeIfForked(err)
 		}
+		// Cut selects the deltas whose dependencies and transactions are complete. The others are
+		// buffered, and so are those whose slot already has buffered deltas.
 		now = pieces.Cut(slices.DeleteFunc(slices.Clone(next), func(p *pieces.Piece) bool { return waiting[p.Slot] != 0 }), has.of)
 		later = without(next, now)
 	}
@@ -112,7 +123,9 @@ func without(all, some []*pieces.Piece) []*pieces.Piece {
 
 // inSequence returns the deltas that continue their slots without a gap, given the local vectors
 // (has) and each slot's last buffered timestamp (last). It skips duplicates, and schedules a copy
-// of a slot after a gap or if a dependency cannot arrive as a delta.
+// of a slot after a gap or if a dependency cannot arrive as a delta. It returns an error if a delta
+// shows that the source (errForked) or this region (errBehind) has lost writes, as after a restore
+// from a backup.
 func (s *stream) inSequence(ctx context.Context, all []*pieces.Piece, has vectors, last map[uint16]stamp.Stamp) (next []*pieces.Piece, err error) {
 	for _, p := range all {
 		v := has[p.Slot]
@@ -157,6 +170,7 @@ func (s *stream) awaitBufferSpace(ctx context.Context) (round uint64, err error)
 		if time.Since(since) < time.Second {
 			continue
 		}
+		// The round counts only if the source still answers, with the same membership and slots.
 		if _, err := s.question(ctx, &pieces.Question{Kind: pieces.Progressed, Slots: s.shared}); err != nil {
 			return 0, err
 		}
@@ -167,7 +181,8 @@ func (s *stream) awaitBufferSpace(ctx context.Context) (round uint64, err error)
 
 // advanceRound handles the answer to a request sent during a round. The stream finishes the round
 // when it has caught up, and the source has released the key locks that it held at the round's
-// first complete answer. Locked keys produce their deltas only at the write-back.
+// first complete answer. Keys that a cross-shard transaction has locked produce their deltas only
+// when it writes back their new values. a.Loan is the log index of the oldest such lock, or 0.
 func (s *stream) advanceRound(round uint64, a *pieces.Answer) {
 	if a.More {
 		return

@@ -90,7 +90,7 @@ func (c *Comparison) sumAfter(index uint64, entry []byte) {
 		return
 	}
 	s.Index, s.busy = index, true
-	snapshot := c.state.machine.BeginSnapshot().Plain()
+	snapshot := c.state.machine.BeginSnapshot().Plain() // uncompressed
 	// Owned by Group, whose Close stops the apply loop before it waits for this goroutine. It ends
 	// when the state has been read or c.stopped closes.
 	c.spawn(func() {

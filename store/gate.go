@@ -14,8 +14,14 @@ import (
 // gate delays client commands for hash slots that are being handed to another shard. The old shard
 // seals such slots with a log entry, after which it no longer serves them. Without the gate,
 // commands would be refused in the middle of a pipeline, before there is a new owner to redirect
-// them to. The lock on all keys, which makes commands such as FLUSHDB atomic across shards, also
-// uses the gate (all_keys_lock.go).
+// them to.
+//
+// The lock on all keys, which makes commands such as FLUSHDB atomic across shards, also closes the
+// gate (all_keys_lock.go). Its holder puts an ID into fsm.Unit.Held of its own batches, so that
+// they can run while the others wait. Consecutive closings must not starve clients. The commands
+// that waited therefore enter before the gate closes again. Cross-shard transactions retry instead
+// of waiting, so if the lock has rejected one, its holder asks for a delay (a "gap") before the
+// next closing.
 //
 // Closing the gate waits for the commands that have already entered, because they must be in the
 // log before the shard gives up the slots. Running commands are counted in one of two counters.
@@ -25,19 +31,19 @@ import (
 // Commands also wait, up to sealedTimeout, for slots that the shard has sealed without knowing
 // their current owner. A new leader soon resolves those.
 type gate struct {
-	needed atomic.Bool // false for the only shard of a server in plain mode, unless it has indexes
+	needed atomic.Bool // whether all clients' commands use the gate; see note
 	phase  atomic.Uint32
 	inside [2]atomic.Int64
-	queued atomic.Int64               // commands that wait for closed; see awaitGap
+	queued atomic.Int64               // commands that wait for the closed gate; see awaitGap
 	turn   chan struct{}              // a semaphore, held by the caller that closes the gate
 	closed atomic.Pointer[closedGate] // nil while the gate is open
 	sealed atomic.Pointer[closedGate] // nil if no slots are sealed
 
-	clock     openClock    // stands still while the gate is closed; see lease_clock.go
-	drained   atomic.Int64 // how long it last waited for earlier commands
-	notBefore time.Time    // see LeaveGap; guarded by turn
-	rejected  atomic.Bool  // see TakeRejected
-	gapWanted atomic.Bool  // the next closing waits until notBefore
+	clock     openClock    // keeps leases from expiring while the gate is closed (lease_clock.go)
+	drained   atomic.Int64 // how long the last closing waited; see DrainTimeout
+	notBefore time.Time    // the end of the gap, if one is wanted; guarded by turn
+	rejected  atomic.Bool  // the lock has rejected a cross-shard transaction; see TakeRejected
+	gapWanted atomic.Bool  // the next closing waits until notBefore; see LeaveGap
 }
 
 // closedGate describes which commands a gate holds back. opened is closed when they may pass.
@@ -50,7 +56,8 @@ type closedGate struct {
 	holding
 }
 
-// holds reports whether a batch must wait. That includes operations that may touch any slot.
+// holds reports whether a batch must wait for the closed gate. That includes operations that may
+// touch any slot, but not internal commands or replies that are already known (Raw).
 func (c *closedGate) holds(u *fsm.Unit) bool {
 	if c.reads && !u.Writes() {
 		return false
@@ -68,7 +75,8 @@ func (c *closedGate) has(op *fsm.Op) bool {
 	return c.slots.Has(uint16(op.Slot)) || slices.ContainsFunc(op.Across, c.slots.Has)
 }
 
-// names reports whether a batch has a client command with keys in one of the slots.
+// names reports whether a batch has a client command with keys in one of the slots. It is the check
+// for sealed slots, for which commands without keys do not wait.
 func (c *closedGate) names(u *fsm.Unit) bool {
 	for i := range u.Ops {
 		if op := &u.Ops[i]; !op.Internal() && slotKnown(op) && c.has(op) {
@@ -165,7 +173,10 @@ func (g *gate) seal(slots *fsm.SlotSet) {
 	}
 }
 
-// note starts to count commands once the state can require the gate to close.
+// note is called after the state has changed. It makes all clients' commands use the gate once the
+// shard has its own set of slots or has search indexes, because a migration or a transaction with
+// queries can then close it. Only the single shard of a server in plain (non-cluster) mode can have
+// neither. There, only batches with fsm.Unit.Unsharded use the gate.
 func (g *gate) note(m *fsm.Machine) {
 	if owned, _ := m.Owned(); (owned != nil || len(m.Search().All()) > 0) && !g.needed.Load() {
 		g.needed.Store(true)
@@ -178,9 +189,10 @@ func (g *gate) leave(phase uint32) { g.inside[phase].Add(-1) }
 const gatePoll = 100 * time.Microsecond
 
 // Hold blocks client commands for slots until open is called. It returns once earlier commands have
-// finished and no key in the slots is locked. That wait times out after limit, plus a grace period
-// if a capture backlog is delaying writes. After an error, the gate is open. Callers take turns,
-// and each one's timeout starts with its turn.
+// finished and no key in the slots is locked by a cross-shard transaction. That wait times out
+// after limit, plus a grace period if writes are being delayed for the undelivered changes of a
+// change capture (backlog.go). After an error, the gate is open. Callers take turns, and each one's
+// timeout starts with its turn.
 func (g *Group) Hold(ctx context.Context, limit time.Duration, slots *fsm.SlotSet) (open func(), err error) {
 	return g.HoldFor(ctx, limit, slots, 0)
 }
@@ -236,8 +248,10 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 		open()
 		return nil, err
 	}
-	// Update the shard's time once more. Under an exclusive lock on all keys, it stays at this
-	// value from here on (shardState.now).
+	// The shard has drained. Update its time once more. Under an exclusive lock on all keys, it
+	// stays at this value from here on (shardState.now), so that no key expires between the
+	// holder's batches. begin records the term and the version of the shard's slots, which must
+	// stay the same for those batches to run.
 	g.now()
 	c.frozen.Store(true)
 	c.begin(term, g.slotEpoch(), open)

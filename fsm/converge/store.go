@@ -11,15 +11,23 @@ import (
 //
 // This file writes a key's CRDT metadata: its header and its per-element records (marks). The
 // keyspace must be updated first, because marks omit the values that it holds.
+//
+// A list element's mark is kept with the element's permanent position, in a metadata list that
+// parallels the visible one (list.go). A string has only one element, whose mark is in the header.
+// All other marks are in one hash per key.
 
-// isPlain reports whether c can be rebuilt from the keyspace and its timestamps alone.
+// isPlain reports whether c can be rebuilt from the keyspace and its timestamps alone. The mark of
+// such a "plain" element needs no value. The function isPlain checks the element itself, for
+// example that it has no concurrent versions. This method also checks that the keyspace holds it,
+// which requires that clients see the key with the element's type.
 func (k *key) isPlain(c *cells.Cell) bool {
 	if !k.shows(c.Kind) || !isPlain(c) {
 		return false
 	}
-	// Below feature level 7, a mark that has only timestamps cannot have a second one for a hash
-	// field's deadline. From that level on, an expired field may be missing from the keyspace, and
-	// its mark must then hold its value (see expiry.go).
+	// A hash field has a second timestamp if another write has set its deadline. Below feature
+	// level 7 (DefersExpiry), a plain mark cannot hold that one. From that level on it can, but an
+	// expired field may be missing from the keyspace, and its mark must then hold its value (see
+	// expiry.go).
 	if !k.DefersExpiry {
 		return !hasSeparateDeadline(c)
 	}
@@ -31,7 +39,9 @@ func (k *key) needsMark(c *cells.Cell) bool {
 	return !c.Empty() && (!k.isPlain(c) || c.Versions[0].Stamps != k.head.defaults || hasSeparateDeadline(c))
 }
 
-// storeWhole replaces all metadata of the key.
+// storeWhole replaces all metadata of the key with that of all, its complete CRDT state. The header
+// records whether the key has expired but is not deleted yet (hidden), and whether it also has
+// values of a type that clients do not see (mixed).
 func (k *key) storeWhole(all *cells.Key) {
 	k.dropMarks()
 	_, there, several := all.Shown()
@@ -57,6 +67,7 @@ func (k *key) storeWhole(all *cells.Key) {
 	}
 	k.storeCells(others)
 	k.storeHead()
+	// If the key or some fields have expired, queue the deletions that are up to this region.
 	k.enqueue(others)
 }
 
@@ -78,6 +89,8 @@ func (k *key) majorityStamps(all []cells.Cell) (usual cells.Stamps) {
 	return usual
 }
 
+// dropMarks deletes the key's hash of marks, its list of positions, and the dump in which an
+// expired value waits for its deletion or renewal (parked). It resets the header only in memory.
 func (k *key) dropMarks() {
 	if k.head.is(marked) {
 		k.drop(k.metaKey(cellsName, k.field))

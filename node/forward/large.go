@@ -50,6 +50,8 @@ func (s *serving) keepRest(node string, a *answer, b *budget.Budget) (err error)
 	return nil
 }
 
+// serveRest implements SvcRest. It returns the chunk at an offset of the replies that keepRest has
+// kept.
 func (f *Group) serveRest(_ context.Context, from string, req []byte) ([]byte, error) {
 	if len(req) != 16 {
 		return nil, fsm.ErrForward
@@ -106,8 +108,8 @@ func (f *Group) enter(u *fsm.Unit) (leave func()) {
 }
 
 // WorthTrying reports whether a session should send a script separately from writes, so that it can
-// be tried as a read (see fsm.Op.Try). Only the primary knows which scripts write, so other nodes
-// return true and leave the decision to it.
+// be tried as a read (see fsm.Op.Try). If it does not write, it then needs no log entry. Only the
+// primary knows which scripts write, so other nodes return true and leave the decision to it.
 func (f *Group) WorthTrying(cmd *fsm.Command, args [][]byte) bool {
 	g := f.Here()
 	return g == nil || g.WorthTrying(cmd, args)

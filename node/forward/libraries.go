@@ -45,6 +45,8 @@ func (fw *Forwarder) FollowLibraries() {
 			return
 		}
 		for _, f := range differing { // A change that was in progress has ended by now.
+			// The local replica of the first shard may be behind, so compare at the primaries
+			// (sameLibraries) before pausing all shards for a copy.
 			if f.lacksLibraries() && !f.sameLibraries(nil) && !f.copyLibraries() {
 				retry.SleepOrStop(context.Background(), fw.n.Stopping(), libraryBackoff)
 			}

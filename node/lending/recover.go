@@ -254,7 +254,8 @@ func (a *recoverer) resolveOldLocks(g Group) bool {
 }
 
 // vouch tells a shard which of its locks have a coordinating shard that answers. Their transactions
-// are slow rather than stuck, so commands wait longer for those keys before they fail.
+// are slow rather than stuck, so commands wait longer for those keys before they fail. It asks for
+// the coordinating shard's logical clock (askTicks) only to see whether it answers.
 func (l *Coordinator) vouch(g Group, loans []store.OpenLoan) {
 	var locks []uint64
 	answers := map[uint32]error{}

@@ -11,8 +11,8 @@ import (
 )
 
 // Clock gives the time on which the nodes of a server agree: the median of their clocks. With three
-// machines, one clock that is an hour off has no effect. It provides timestamps that users refer to
-// later. No guarantee to clients depends on it.
+// machines, one clock that is an hour off has no effect. It provides the timestamps of the log
+// archive, by which users later choose a restore point. No guarantee to clients depends on it.
 //
 // With an even number of clocks, it uses the lower median. A reading of another node's clock can be
 // ahead of that clock by one round trip, but not behind it. The result can thus be behind
@@ -57,8 +57,9 @@ const (
 	clockNodes  = 9               // Only this many nodes, those with the lowest IDs, are polled.
 )
 
-// At converts a local time to the agreed time in Unix milliseconds. It returns false until the
-// first poll has completed.
+// At converts a local time to the agreed time in Unix milliseconds, rounded up. It also starts a
+// poll if one is due, but does not wait for it. It returns false until the first poll has
+// completed.
 func (c *Clock) At(moment time.Time) (ms int64, known bool) {
 	m := c.n.Map()
 	others := c.counted(m)
@@ -124,7 +125,8 @@ func (c *Clock) counted(m *slots.Map) (all []*slots.Node) {
 	return all
 }
 
-// answered records another node's time, which was read no earlier than asked.
+// answered records another node's time, which was read no earlier than asked. A shorter round trip
+// gives a more precise reading, so a slower one does not replace a recent one.
 func (c *Clock) answered(id string, asked time.Time, b []byte, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

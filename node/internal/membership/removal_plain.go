@@ -16,10 +16,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// This file permanently removes plain-mode nodes: a witness that stops monitoring (SENTINEL
-// REMOVE), or dead nodes (SENTINEL RESET). The slot map first marks the node as leaving. The
-// leaders then demote it, the shard's leader removes its replica, and the control leader removes it
-// from the map. Each acts on the current state, so the removal survives any failure.
+// This file permanently removes nodes in plain (non-cluster) mode: a witness (a voter without data)
+// that stops monitoring (SENTINEL REMOVE), or dead nodes (SENTINEL RESET). The slot map first marks
+// the node as leaving. The leaders of its Raft groups then demote it, the shard's leader removes
+// its replica, and the control leader removes it from the map. Each acts on the current state, so
+// the removal survives any failure.
 //
 // A node that was removed while it was down learns that from its peers and rejoins as a new node,
 // which discards its data. That is safe: its peers hold every acknowledged write, because a
@@ -117,7 +118,7 @@ const joinAgain = 5 * time.Second
 func (rm *Removal) MemberRemoved() <-chan struct{} { return rm.memberRemoval.found }
 
 // ends signals the process to exit after a removal if it is configured to, and reports whether it
-// did. The removal that is part of a reset does not count.
+// did. The removal that is part of resetting this node, as with CLUSTER RESET, does not count.
 func (rm *Removal) ends() bool {
 	if rm.n.Options.EndsRemoved == nil || !rm.n.Options.EndsRemoved() || rm.resetting.Load() {
 		return false
@@ -147,7 +148,7 @@ func (rm *Removal) RejoinIfRemoved() {
 		return
 	}
 	if id := rm.n.ID(); !rm.n.Options.Witness && rm.takenOut(id) {
-		rm.noteGone(id)
+		rm.noteGone(id) // It was running when it was removed, so it stops serving.
 		return
 	}
 	if rm.ends() {
@@ -165,7 +166,8 @@ func (rm *Removal) RejoinIfRemoved() {
 	}
 }
 
-// Rejoin makes this removed node join its former cluster as a new replica.
+// Rejoin makes this removed node join its former cluster as a new replica. REPLICAOF calls it. If
+// the node no longer knows any peers, it uses the addresses that it saved at its removal (staying).
 func (rm *Removal) Rejoin(ctx context.Context) error {
 	known := rm.othersKnown()
 	if before := rm.staying.Load(); len(known) == 0 && before != nil {

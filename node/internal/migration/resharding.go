@@ -53,7 +53,8 @@ func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []s
 	return moves, nil
 }
 
-// ensureMap makes this node clustered if necessary, and waits until its slot map can be changed.
+// ensureMap makes a standalone node clustered, which gives it a slot map but does not enable
+// cluster mode. It waits until that map can be changed.
 func (s *Slots) ensureMap(ctx context.Context) error {
 	if err := s.bootstrap.EnsureClustered(); err != nil {
 		return err
@@ -146,8 +147,9 @@ const shardsPerNode = 64
 // still send it commands, which it must redirect.
 const dissolveAfter = 5 * time.Second
 
-// dissolve removes a shard that this node leads once it is no longer needed. It reports whether the
-// removal is still pending.
+// dissolve removes a shard that this node leads once it is no longer needed: it neither has nor is
+// receiving slots (Idle) and, in cluster mode, its preferred primary keeps another shard (Spare).
+// It reports whether the removal is still pending.
 func (mvs *Moves) dissolve(ctx context.Context, m *slots.Map, g *store.Group) (later bool) {
 	needless := m.Idle
 	if mvs.n.ClusterMode() {

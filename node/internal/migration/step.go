@@ -174,6 +174,7 @@ func (s *migrationStep) run(ctx context.Context) error {
 		return errors.New("TRYAGAIN other slots of the shard are being moved")
 	}
 	defer mvs.steps.end(s.from)
+	// Resolve any seal that an earlier attempt has left, so that the shard serves its slots.
 	if err := mvs.settle(ctx, s.g, s.from); err != nil {
 		return err
 	}
@@ -199,7 +200,10 @@ func (s *migrationStep) run(ctx context.Context) error {
 	if err := s.sendScripts(ctx); err != nil {
 		return err
 	}
-	if err := s.drainOutboxes(ctx); err != nil { // Do not hold clients if delivery is stalled.
+	// A shard without slots can be removed, so it must deliver the changes that it has recorded for
+	// change captures (CHANGES) before it gives up its last ones. Wait for that once before holding
+	// clients, in case delivery is stalled, and again afterwards for the latest changes.
+	if err := s.drainOutboxes(ctx); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -221,6 +225,8 @@ func (s *migrationStep) run(ctx context.Context) error {
 	if err = s.handOver(hold); err == nil {
 		return nil
 	}
+	// The change of owner may have been committed despite the error. settle finds that out from the
+	// control group, and unseals the slots.
 	back, cancel := context.WithTimeout(context.Background(), holdFor)
 	defer cancel()
 	if unsettled := mvs.settle(back, s.g, s.from); unsettled != nil {

@@ -58,7 +58,9 @@ const (
 )
 
 // lookForRoom measures and records the state of the local disk. A full disk keeps counting as full
-// until it has had ample space for roomFor.
+// until it has had ample space for roomFor. If the disk is full, or the next snapshots would not
+// fit (LogRoom), it also tries to free space by deleting the damaged log files that repairs have
+// kept.
 func (h *Health) lookForRoom() store.Shortage {
 	if h.n.Disk == nil {
 		return store.Enough

@@ -22,7 +22,7 @@ import (
 // report whether they started with existing replicas. If one did, raising the level sets
 // slots.Map.GroupMemory, which keeps the old meaning until CONFIG SET changes maxmemory.
 //
-// The flag marks the old meaning, and not the new one, so that a new cluster needs no flag,
+// GroupMemory marks the old meaning, and not the new one, so that a new cluster needs no flag,
 // whatever its initial level. Checking for keys instead of replicas would not identify a new
 // cluster, because clients may write before the level rises.
 
@@ -50,15 +50,15 @@ func (mem *Memory) Uncounted() int64 { return mem.gauge.Uncounted() }
 // shard evicts only when package eviction tells it to.
 func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growth int64) fsm.MemoryLimit {
 	return func(l fsm.MemoryLimit, used, _ int64) fsm.MemoryLimit {
-		if !mem.gauge.Shared.Load() {
+		if !mem.gauge.Shared.Load() { // maxmemory limits each shard.
 			return l
 		}
 		g, limit := mem.n.Groups()[group], l.Max+min(mem.Uncounted(), math.MaxInt64-l.Max)
 		own := g != nil && g.Eviction.CanEvict()
 		others, evictable := mem.gauge.Usage(group)
 		l.Max, l.Policy = max(limit-others, 1), fsm.NoEviction // Zero would mean no limit.
-		// While eviction can free memory on this node, the shard refuses no writes. A share that
-		// another node has reported overrides that.
+		// While eviction can free memory on this node, the shard refuses no writes (Elsewhere). A
+		// share that another node has reported overrides that.
 		l.Elsewhere = own || evictable && !mem.gauge.Stuck()
 		if s, ok := mem.reportedShare(group, limit); ok && s.refuses(own) && used > s.Bytes {
 			l.Max, l.Elsewhere = min(l.Max, s.Bytes), false
@@ -104,7 +104,9 @@ func (mem *Memory) WarnOfGroupMemory(m *slots.Map) {
 	}
 }
 
-// LimitGroups makes maxmemory limit each shard again. See slots.Map.LimitsNodes.
+// LimitGroups makes maxmemory limit each shard again. See slots.Map.LimitsNodes. The node calls it
+// before it applies settings whose maxmemory is meant for each shard, so that this value never
+// limits the whole node.
 func (mem *Memory) LimitGroups() { mem.gauge.Shared.Store(false) }
 
 // learn records the shares of other nodes. The caller must not modify them afterwards.

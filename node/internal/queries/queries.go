@@ -39,7 +39,7 @@ type Queries struct {
 	cursors cursors
 }
 
-// New returns the part, and adds the requests that it answers.
+// New returns a node's Queries, and registers the handlers for requests from other nodes.
 func New(n core.MapWriter, leaders *core.Leaders, c Catalog) *Queries {
 	q := &Queries{n: n, leaders: leaders, catalog: c, editing: make(chan struct{}, 1)}
 	q.known.Store(&definitions{})
@@ -117,7 +117,8 @@ type Target struct {
 	Name string
 	// Authorize returns an error unless the client may use an index with this schema.
 	Authorize func(*schema.Schema) error
-	// Isolated means that writes are paused, so the command must not wait for an index to be built.
+	// Isolated means that the command is in a transaction (MULTI) that has paused other clients'
+	// writes. It then fails instead of waiting for an index to be built.
 	Isolated bool
 }
 
