@@ -51,7 +51,7 @@ func (d *Databases) Say() []Op {
 }
 
 // Hidden returns the highest index of a non-empty database that this node's clients cannot select,
-// or -1.
+// or -1. A new primary uses it to warn that a lowered setting has put keys out of reach.
 func (d *Databases) Hidden(ks *keyspace.Keyspace) int {
 	for i := ks.Databases() - 1; i >= d.own; i-- {
 		if ks.DB(i).Len() > 0 {

@@ -13,13 +13,18 @@ import (
 )
 
 // This file builds the deltas (pieces.Piece) that other regions receive, one per changed slot and
-// entry.
+// log entry. While an entry runs, its changes are collected as effects: the deterministic commands
+// that a Redis replica would receive, which the feed (feed.go) reports. At its end, makePieces
+// groups them by slot.
 //
-// If only one region writes, a delta consists of effects from the feed (feed.go), which the other
-// region runs on the same state as this one did. However, that region may keep each slot in a
-// different shard, and apply its deltas at a different time. An effect may therefore use only one
-// slot, and effects with keys in several slots are split. If several regions write, deltas are
-// built from mutation records instead (region_mutations.go).
+// If only one region writes, a delta consists of those effects, which the other region runs on the
+// same state as this one did. However, that region may keep each slot in a different shard, and
+// apply its deltas at a different time. An effect may therefore use only one slot, and effects with
+// keys in several slots are split.
+//
+// If several regions write (RegionState.Merges), deltas are built from mutation records instead,
+// which name the elements that a command has changed (region_mutations.go). They are collected in
+// the same way.
 
 // largestDelta limits the size of one effect, and twice that limits all deltas of an entry. A delta
 // that exceeds either has no body, and its receiver copies the whole slot instead. Larger values
@@ -46,7 +51,9 @@ type slotEffect struct {
 	tag      pieces.Bond // The transaction tag; see region_tx_tags.go.
 }
 
-// listen subscribes to the entry's effects if there are regions, and unsubscribes otherwise.
+// listen subscribes to the entry's effects if there are regions, and unsubscribes otherwise. The
+// feed exists only while it has a consumer, such as a Redis replica. If there is none, listen
+// installs a mute feed, which reports the effects to tap without buffering them.
 func (r Region) listen() {
 	m := r.m
 	has := r.State().Has()
@@ -65,7 +72,10 @@ func (r Region) listen() {
 	}
 }
 
-// stamps reports whether a change to the key is this shard's own, and so gets a timestamp here.
+// stamps reports whether a change to the key is this shard's own, and so gets a timestamp here. The
+// shard must serve the slot, or have sealed it for a migration. The change must not come from
+// another region or a followed server (streaming), nor be to a key that another shard has
+// transferred here for the running transaction.
 func (r Region) stamps(db int, slot uint16, key []byte) bool {
 	m := r.m
 	held := m.serves(int(slot)) || m.Transfer.sealed != nil && m.Transfer.sealed.Has(slot)
@@ -122,7 +132,8 @@ func (r Region) noteFlush(db int) {
 	}
 }
 
-// effect receives each effect from the feed, after the change has been made.
+// effect receives each effect from the feed, after the change has been made. It ignores the effect
+// if region.said is set, as when the command has recorded its own mutations.
 func (r Region) effect(db int, args [][]byte) {
 	cmd := findWrite(args)
 	if cmd == nil || r.m.streaming || r.m.region.said { // cmd is nil for PUBLISH.
@@ -143,6 +154,8 @@ func (r Region) effect(db int, args [][]byte) {
 		r.note(db, first, args...)
 		return
 	}
+	// The command may use several slots. Send it as single-key commands if it can be split, and
+	// otherwise send the keys that it has written in full.
 	if cmd.Split != nil {
 		cmd.Split(&effect{r, cmd, args, db}, args)
 		return
@@ -188,12 +201,14 @@ func (r Region) noteAside(key []byte) {
 	}
 }
 
-// back discards all but the first n effects, whose text has the given length.
+// back discards all but the first n effects, whose text has the given length. It is called when a
+// script or transaction is rolled back.
 func (e *slotEffects) back(n, bytes int) {
 	e.all, e.text, e.step = e.all[:n], e.text[:bytes], min(e.step, n)
 }
 
-// makePieces builds a timestamped delta for each slot that the entry has changed.
+// makePieces builds a timestamped delta for each slot that the entry has changed, and adds the
+// deltas to the buffer of recent ones, from which other regions fetch them.
 func (r Region) makePieces() {
 	m := r.m
 	e := &m.region.effects
@@ -232,7 +247,9 @@ func (r Region) makePieces() {
 	}
 }
 
-// stampEffects sets the timestamps of a delta if only one region writes.
+// stampEffects sets the timestamps of a delta if only one region writes. The delta advances the
+// slot from its newest timestamp (Before) to a new one, which is entered in the slot's version
+// vector.
 func (r Region) stampEffects(p *pieces.Piece) {
 	var room [4]stamp.Seen
 	v := r.Vector(room[:0], p.Slot)

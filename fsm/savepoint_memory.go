@@ -10,17 +10,21 @@ import (
 
 // This file estimates the memory cost of being able to roll back a script or transaction. A
 // savepoint keeps the old state of each key that is written: it copies small values, and shares
-// large ones with the keyspace until parts of them change. Keyspace.Used does not count that
-// memory. Under a memory limit, the estimate is compared with the free memory that the primary has
-// logged, so that all replicas refuse the same operations (allocation_allowance.go).
+// large ones with the keyspace until parts of them change. A write to a shared list, for example,
+// then costs a copy of each part that it touches (a "page"). For a long string, the savepoint keeps
+// the overwritten bytes (a "patch").
+//
+// Keyspace.Used does not count that memory. Under a memory limit, the estimate is updated before
+// each write and compared with the free memory that the primary has logged, so that all replicas
+// refuse the same operations (allocation_allowance.go).
 
 // retention estimates the bytes that a savepoint keeps beside the current values. The estimates decide
 // whether a logged write runs, so changing them needs a feature level.
 type retention struct {
-	byKey        map[watchedKey]int64
-	total        int64
-	usedBefore   int64 // Keyspace.Used before the first write.
-	shortStrings int64 // Their part of total.
+	byKey        map[watchedKey]int64 // The bytes copied from each key's value.
+	total        int64                // Their sum, plus savedKeyBytes for each key.
+	usedBefore   int64                // Keyspace.Used before the first write.
+	shortStrings int64                // The part of total that is copies of short strings.
 
 	shared    map[watchedKey]int64 // The bytes of large saved values that are still under each key.
 	displaced int64                // Those that are no longer in the keyspace.
@@ -28,7 +32,7 @@ type retention struct {
 
 	// These describe the previous write.
 	lastKeys  []watchedKey
-	lastMoved bool
+	lastMoved bool  // It was a rename or MOVE.
 	expected  int64 // Keyspace.Used after it, if it has removed nothing.
 }
 
@@ -42,9 +46,10 @@ const (
 	patchBytes = 48
 )
 
-// add records a write that is about to run. The write allocates needed bytes, and temporarily
-// rewritten bytes for a new version of a value (Command.Rewrites). add returns the bytes beyond
-// Keyspace.Used that are in use while it runs, and the growth of the data since the savepoint.
+// add records a write that is about to run. The write allocates needed bytes. These include
+// rewritten bytes, which it needs temporarily for a new version of a value (Command.Rewrites). add
+// returns the bytes beyond Keyspace.Used that are in use while it runs, and the growth of the data
+// since the savepoint.
 func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) (bytes, added int64) {
 	if op.Cmd.RunsScript() || Wraps(op.Cmd) || !op.Cmd.ArityOK(len(op.Args)) {
 		return 0, 0 // Nested commands are recorded separately.
@@ -54,7 +59,8 @@ func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) 
 	}
 	r.settle(ks.Used())
 	r.expected, r.lastMoved = ks.Used(), isRename(op.Cmd, nil) || op.Cmd.Name == "MOVE"
-	// Unless the command edits an existing value, needed is the size of a new one.
+	// Commands with Patches (such as SETRANGE), Rewrites or Extents (such as LMOVE) edit an
+	// existing value. For all others, needed counts as the size of a new one.
 	if !op.Cmd.Patches && op.Cmd.Rewrites == nil && op.Cmd.Extents == nil {
 		r.expected += needed
 	}
@@ -73,12 +79,15 @@ func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) 
 			r.addKey(k, e, r.unshared(op, e, rewritten))
 		}
 	})
-	// Deleting a short string frees a block of a slab, which the copies cannot use.
+	// The last term of the first result takes back the memory that deleted short strings seem to
+	// have freed. Each frees a block of a slab, which the copies cannot use.
 	return max(before+needed, r.total) + r.displaced + min(max(r.usedBefore-ks.Used(), 0), r.shortStrings), max(ks.Used()-r.usedBefore, 0)
 }
 
-// settle charges the previous write for what it has removed from shared values. The keyspace no longer
-// counts those bytes, but the savepoint keeps them.
+// settle charges the previous write for what it has removed from shared values. The keyspace no
+// longer counts those bytes, but the savepoint keeps them. Their number is inferred from how far
+// used, the current Keyspace.Used, falls short of what was expected. After a rename or MOVE, the
+// shared bytes follow the value to its new key.
 func (r *retention) settle(used int64) {
 	lost, keys := max(r.expected-used, 0), r.lastKeys
 	for _, k := range slices.Backward(keys) { // The destination of RENAME comes first.
@@ -116,7 +125,9 @@ func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {
 	r.total += r.byKey[k] - old
 }
 
-// unshared estimates how much op copies of a shared value. It is 0 for a write at one of its ends.
+// unshared estimates how much op copies of a shared value. It is 0 for the commands that no case
+// below covers, such as a write at one end of a list. addKey still charges a page for the first
+// write to a collection.
 func (r *retention) unshared(op *Op, e *keyspace.Entry, rewritten int64) int64 {
 	const sketches, pagesPerItem = command.Bloom | command.Cuckoo | command.CMS | command.TopK, 8
 	switch cmd := op.Cmd; {
@@ -130,7 +141,7 @@ func (r *retention) unshared(op *Op, e *keyspace.Entry, rewritten int64) int64 {
 		return int64(len(op.Args)*patchBytes + len(op.Args[len(op.Args)-1]))
 	case e.Kind() == keyspace.KindSet || e.Kind() == keyspace.KindZSet:
 		return 0 // A journal records their changes, in about the memory that a removal frees.
-	case cmd.Scatter != nil:
+	case cmd.Scatter != nil: // It returns the number of places that the command may change.
 		return cmd.Scatter(op.Args) * 2 * pageBytes
 	case cmd.ACL&sketches != 0:
 		return int64(len(op.Args)-2) * pagesPerItem * pageBytes

@@ -9,14 +9,15 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// FetchedPart is the RDB file of one shard, which WriteFile has written on another node. Its keys
-// are copied into a combined file of several shards without being decoded.
+// FetchedPart is the RDB file of one shard, which WriteFile has written on another node. A node
+// that has no replica of the shard fetches it in order to write an RDB file of the whole dataset.
+// The keys are copied into that combined file without being decoded.
 type FetchedPart struct {
 	Slots     SlotSet // The slots that the file covers.
 	functions []string
 	indexes   []catalog.Index
-	timed     bool // Some hash fields have an expiry.
-	form      rdb.Form
+	timed     bool     // Some hash fields have an expiry.
+	form      rdb.Form // How that expiry is encoded. The combined file must use the same form.
 	keys      *io.SectionReader
 	firstDB   int // database of the first key
 }
@@ -36,7 +37,8 @@ func (p *FetchedPart) writeKeys(w io.Writer) error {
 // fileEnd is the size of an RDB file's trailer: the EOF opcode and the checksum.
 const fileEnd = 1 + 8
 
-// ReadPart verifies the checksum of one shard's file, and reads the records before its keys.
+// ReadPart verifies the checksum of one shard's file, and reads the records before its keys. These
+// must include the field AuxOrigin, which names the shard's slots.
 func ReadPart(f io.ReaderAt, size int64) (*FetchedPart, error) {
 	if err := verifyChecksum(f, size); err != nil {
 		return nil, err

@@ -15,13 +15,18 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// A region forwards the writes that it may not execute to the region that may, and receives their
+// changes later through replication. Each hash slot has a version vector, which records the writes
+// that the slot has applied. Comparing vectors therefore shows whether a write has arrived.
+
 // marks are replication watermarks: the position of the executing region after a forwarded write or
 // WATCH. The forwarding region waits until it has reached them, so that clients read their own
 // writes.
 type marks struct {
 	slots map[uint16]stamp.Vector // The version vectors of the affected slots.
-	// These are set after a change to the function libraries: the sum of all slots' vectors, and
-	// the digest of the libraries.
+	// These are set after a change to the function libraries, which belong to no slot: the sum of
+	// all slots' vectors, and the digest of the libraries. A region has reached them once all its
+	// shards have that digest, and it has at least as many writes.
 	writes    stamp.Vector
 	functions uint64
 }

@@ -45,8 +45,9 @@ type calm struct {
 // calmPause returns the heartbeat interval of a quiescent group, given the limit on silence.
 func calmPause(limit time.Duration) time.Duration { return min(limit/(silenceSteps+1), calmBeat) }
 
-// Hears reports whether a member has responded to this leader's recent heartbeats. It returns false
-// unless heartbeats are infrequent because the group is quiescent or large (crowd.go).
+// Hears reports whether a member has responded to this leader's recent heartbeats, which saves the
+// caller a ping of that member's node. It returns false unless heartbeats are infrequent because
+// the group is quiescent or large (crowd.go).
 func (r *Replica) Hears(member string) bool {
 	pause := r.crowdPause()
 	if pause == 0 && r.timers.calm.on.Load() {
@@ -77,8 +78,9 @@ func (c *calm) clearStatuses() {
 // calmStatusTTL is how long LastStatuses caches its result.
 const calmStatusTTL = 5 * time.Second
 
-// LastStatuses is like Statuses, but only for the other voters. The result is cached while the
-// group is quiescent, because a voter that failed or fell behind would end quiescence.
+// LastStatuses is like Statuses, but only for the other voters. It serves the periodic check of
+// each group's redundancy. The result is cached while the group is quiescent, because a voter that
+// failed or fell behind would end quiescence.
 func (r *Replica) LastStatuses() map[string]Status {
 	c := &r.timers.calm
 	if !c.on.Load() {
@@ -108,7 +110,7 @@ func (r *Replica) votersStatuses() map[string]Status {
 func (t *raftTimers) quiesce(pause time.Duration) {
 	t.calm.clearStatuses()
 	t.change(func(c *raft.Config) {
-		if t.known == t.self {
+		if t.known == t.self { // This replica is still the known leader.
 			t.calm.on.Store(true)
 			// The library sends its own heartbeat after a tenth of HeartbeatTimeout, so with 15
 			// pauses, the failure detector's comes first. But the library also retries an
@@ -140,7 +142,7 @@ func (t *raftTimers) stir() {
 	t.calm.on.Store(false) // Last, because a concurrent call returns as soon as it sees this.
 	t.mu.Unlock()
 	t.sendHeartbeats()
-	t.noteLost() // The failure detector has planned a long pause.
+	t.noteLost() // Wake the failure detector, which has planned a long pause.
 }
 
 func (t *raftTimers) sendHeartbeats() { t.lib.SendHeartbeats() }

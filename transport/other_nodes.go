@@ -45,6 +45,11 @@ var pubsubWords = [kinds]string{channels: "PUBSUB CHANNELS", patterns: "PUBSUB N
 
 // deputies are the commands that other nodes may request, by name. Each covers only local clients.
 // PUBLISH only counts the receivers, because its message travels separately (delivery.go).
+//
+// The last six are internal requests. MONITOR fetches the commands of this node's clients, OFFSET
+// returns its replication offset, and INVALID delivers a CLIENT TRACKING invalidation. REGION goes
+// to Options.AnswerRegion. RENEWALS asks whether the node admits LEASE RENEW, and BUSY whether a
+// script is keeping it busy.
 var deputies = map[string]func(*Session, [][]byte){
 	"CLIENT LIST":          clientList,
 	"CLIENT KILL":          clientKill,
@@ -122,7 +127,9 @@ func (s *Server) detachedSession(proto int) *Session {
 	return d
 }
 
-// busy returns the error that commands get while a script has been running for too long, or "".
+// busy returns the error that commands get while a script has been running for too long, or "". The
+// script may be running on a primary to which this node forwards commands. If a forwarded command
+// is slow, busy therefore asks that node.
 func (s *Server) busy() string {
 	if problem := s.busyHere(); problem != "" || s.opts.Others == nil {
 		return problem
@@ -170,7 +177,8 @@ func appendRequest(dst []byte, name string, args [][]byte) []byte {
 	return dst
 }
 
-// Elsewhere runs a DEBUG command on the other nodes, and returns how many replied +OK.
+// Elsewhere runs a DEBUG command on the other nodes, and returns how many replied +OK. It is for
+// subcommands such as SET-ACTIVE-EXPIRE, whose setting each node keeps for itself.
 func (s *Session) Elsewhere(args [][]byte) int64 { return s.others.count("DEBUG", args) }
 
 // otherNodes runs a command on the other nodes and combines their replies. The zero value asks

@@ -71,7 +71,7 @@ func (s *Server) FailedHandshakes() int64 { return s.handshakes.failed.Load() }
 // TLS. If the client is refused, it closes the session and returns false.
 func (s *Server) greet(c *Session) bool {
 	t, secure := c.conn.(*tlsConn)
-	if either, ok := c.conn.(*eitherConn); ok {
+	if either, ok := c.conn.(*eitherConn); ok { // The port accepts both TLS and plaintext.
 		t = either.detectTLS(func() bool { return s.closing.Load() || c.killed.Load() || c.retired.Load() })
 		if secure = t != nil; !secure && s.protects(c.conn) {
 			s.refuse(c.conn, denied)
@@ -113,7 +113,7 @@ func (s *Server) runHandshake(t *tlsConn, g *tlsHandshake) (err error) {
 	}
 	defer func() { s.handshakes.end(at, err == nil) }()
 	t.wire.handshake = g
-	g.cpu.acquire(false)
+	g.cpu.acquire(false) // Handshakes may use only half of the processors.
 	err = t.Handshake()
 	g.cpu.release()
 	t.wire.handshake = nil

@@ -74,7 +74,9 @@ func (t *transactions) init(limits *Limits, total *atomic.Int64, databases int) 
 // start opens a transaction in the given database.
 func (t *transactions) start(db int) { t.open, t.db = true, db }
 
-// startSpoiled opens a transaction that EXEC will abort.
+// startSpoiled opens a transaction that EXEC will abort. It is used after ONCE id MULTI or FENCE
+// key token MULTI has been refused. Otherwise the commands that the client has pipelined behind it
+// would run individually, without the protection against retries (ONCE) or a lost lease (FENCE).
 func (t *transactions) startSpoiled(db int) { t.open, t.spoiled, t.db = true, true, db }
 
 // add queues a copy of a command. It returns false if that would exceed a limit on input.

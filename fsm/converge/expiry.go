@@ -15,7 +15,8 @@ import (
 
 // This file expires keys and hash fields in an active-active database, where one region may renew a
 // TTL just before it runs out in another. A "cell" is a CRDT element, such as a hash field, and its
-// "mark" is the metadata that is stored for it.
+// "mark" is the metadata that is stored for it. A key's "head" holds its deadlines and flags, and a
+// "mutation" records a local change that the current log entry has made.
 //
 // From feature level 7 on (Slot.DefersExpiry), EXPIRE and its relatives write only a deadline, so a
 // concurrent removal stays in effect. Expiry must then not be a removal itself, or it would delete
@@ -31,8 +32,9 @@ import (
 // DefersExpiry, so regions of both kinds converge.
 //
 // The alternative is to delete at the deadline and have the renewing region write its values again
-// when that deletion arrives. It was rejected because the copy of a slot does not tell an expired
-// key from a deleted one: after a long outage it would bring back removed elements.
+// when that deletion arrives. It was rejected because the copy of a slot, which a region fetches if
+// it has missed changes, does not tell an expired key from a deleted one: after a long outage it
+// would bring back removed elements.
 
 const (
 	// clockAllowanceMs is how far the clock of a region may be behind without losing a renewal.
@@ -165,7 +167,9 @@ func (k *key) created() int64 {
 	return oldest
 }
 
-// park hides a key that has expired. Its marks stay as they are.
+// park hides a key that has expired, and so has just left the keyspace. lapse is the record of that
+// expiry, with the deadline (a) and a dump of the value (words[0]). The key's marks stay as they
+// are.
 func (k *key) park(lapse *mutation) {
 	if k.until = lapse.a; !k.hasHead {
 		k.fromOrigin()
@@ -190,7 +194,8 @@ func (k *key) parkedDump() []byte {
 	return nil
 }
 
-// unparked returns a read-only view of the key as it was before it was parked.
+// unparked returns a read-only view of the key as it was before it was parked. Merges and copies of
+// the slot read the key's elements through it.
 func (k *key) unparked() *key {
 	if dump := k.parkedDump(); dump != nil {
 		if value, err := rdb.ParseDump(dump, nil); err == nil {
@@ -210,7 +215,8 @@ func (s *Slot) showsExpired(kind keyspace.Kind) bool {
 	return s.DefersExpiry && kind == keyspace.KindStream
 }
 
-// unparkFor puts a parked stream back into the keyspace, unless the record deletes it.
+// unparkFor runs before another region's record is merged into the key. It puts a parked stream
+// back into the keyspace (see showsExpired), unless the record deletes it.
 func (k *key) unparkFor(rec *record) {
 	if !k.head.is(parked) || rec.kind == wholeKey && len(rec.Cells) == 0 || !rdb.IsStreamDump(k.parkedDump()) {
 		return
@@ -223,19 +229,20 @@ func (k *key) unparkFor(rec *record) {
 	}
 }
 
-// hideFields moves the values of a hash's expired fields into their marks. If the entry has also
-// replaced the key, or the key has values of several types, the fields are removed instead.
+// hideFields moves the values of a hash's expired fields into their marks. d has the log entry's
+// changes to the key. If the entry has also replaced the key, or the key has values of several
+// types (mixed), the fields are removed instead.
 func (k *key) hideFields(d *keyChanges) {
 	hides := !k.head.is(mixed) && (d.writes == 0 || !d.replaced && k.shows(keyspace.KindHash))
 	var some []cells.Cell
 	for _, f := range d.expiredFields {
 		name := f.words[0]
 		switch touched := d.touched[string(markName(keyspace.KindHash, name))]; {
-		case touched != nil:
+		case touched != nil: // The entry has also written the field, so its final state counts.
 			touched.put = true
 		case hides:
 			some = append(some, k.cellOf(keyspace.KindHash, name, k.markOf(keyspace.KindHash, name), shown{f.words[1], f.a, true}))
-		default:
+		default: // A put of a field that no longer exists is replicated as its removal.
 			d.add(Put(keyspace.KindHash, name).mutation)
 		}
 	}
@@ -248,12 +255,13 @@ func (k *key) hideFields(d *keyChanges) {
 	k.enqueue(some)
 }
 
-// deleteQueued carries out queued deletions that are still valid, and reports whether there were
-// any.
+// deleteQueued is the second step of expiry. It carries out those of d.deletions, which come from
+// Deletable, that are still valid, and reports whether there were any. It writes them to out, the
+// delta for the other regions, as a write with timestamp at.
 func (k *key) deleteQueued(d *keyChanges, at stamp.Stamp, out *bodyWriter) bool {
 	wholly, fields := k.dequeue(d.deletions)
 	switch {
-	case wholly && k.queuesKey():
+	case wholly && k.queuesKey(): // no element is visible, so rewriting the key removes them all
 		k.head.times = nil
 		k.rewrite(d, at, out)
 	case len(fields) == 0 || k.head.is(parked):
@@ -261,7 +269,7 @@ func (k *key) deleteQueued(d *keyChanges, at stamp.Stamp, out *bodyWriter) bool 
 	case k.head.is(mixed): // as any write, this drops the type that is not shown
 		k.head.times = k.deadlinesAfter(d, at)
 		k.rewrite(d, at, out)
-	case k.value == nil:
+	case k.value == nil: // no field is visible, so the key's deadlines may be obsolete too
 		all := k.whole()
 		all.Cells = overlay(all.Cells, fields)
 		k.tidyWhole(all)

@@ -16,7 +16,7 @@ import (
 
 // transaction runs the commands of op in order, and returns the reply to EXEC.
 func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
-	// Unlike a derived writer, this one checks for memory before it grows.
+	// Unlike a writer from Reply.Derive, this one checks for memory before Raw appends to it.
 	w := &resp.Writer{Proto: e.u.Reply.Proto, Meter: e.u.Reply.Meter, Room: e.u.Reply.Room}
 	if op.Watch != nil {
 		holds, err := e.watchIntact(op.Watch)
@@ -57,7 +57,7 @@ func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 // If a shard sends one error for all of them, it returns that instead.
 func (e *allGroups) nextPart(w *resp.Writer, commands []fsm.Op) (n int, refusal []byte, err error) {
 	one := &commands[0]
-	if one.Raw != nil {
+	if one.Raw != nil { // The reply is already known, as for a connection command.
 		w.Raw(one.Raw)
 		return 1, nil, nil
 	}
@@ -121,7 +121,8 @@ func uncertainAfter(ran int, err error) error {
 	return err
 }
 
-// watchIntact reports whether no watched key has changed.
+// watchIntact reports whether no watched key has changed. It sends each shard with watched keys a
+// transaction that has no effect, to which the shard replies null if one of them has changed.
 func (e *allGroups) watchIntact(w *fsm.Watch) (bool, error) {
 	for _, id := range e.s.watchedIn(w) {
 		reply, err := e.do(e.s.fw.Of(id), fsm.Op{Tx: []fsm.Op{fsm.ServedSlots()}, Slot: -1, Watch: e.s.watches.part(w, id)})

@@ -13,8 +13,16 @@ import (
 
 // A transaction or script with a command for all keys, such as DBSIZE, KEYS or FLUSHDB, must be
 // atomic across shards. It runs under the lock on all keys (hold.go), which makes other clients
-// wait. This file adds what it needs from the other shards: their answers to such reads and, if it
-// changes all keys, a lock in each shard's log. It is then an ordinary operation with one commit.
+// wait. This file adds what it needs from the other shards, so that one shard can run it as an
+// ordinary operation with one commit.
+//
+// For a read such as DBSIZE or KEYS, it adds each shard's answer: its key count and matching key
+// names. They are collected beforehand, and the shard that runs the operation corrects them for the
+// operation's own writes (fsm/listing.go).
+//
+// For an operation that changes all keys, it adds a durable lock: one in each shard's log. Other
+// clients must not see the change until every shard has applied it, and the lock of hold.go cannot
+// ensure that, because it is only in memory and ends with a primary's term.
 //
 // The alternative is to send each command to its shards in turn, as broadcast_tx.go does for earlier
 // feature levels. No values travel then, but a failure leaves the transaction half done, and each command
@@ -111,8 +119,10 @@ func (p *preparation) prepare(changes bool) error {
 	return nil
 }
 
-// discoverKeys uses a dry run to find the undeclared keys and key listings that the operation
-// needs, because it cannot request them after a flush.
+// discoverKeys uses a dry run to find the keys that the operation uses without declaring them, and
+// the answers that its scripts need. An operation normally requests those as it runs, and is rolled
+// back and retried with them. A flush or swap cannot be rolled back, so here they must be known in
+// advance.
 func (p *preparation) discoverKeys() (err error) {
 	if p.prefix, err = p.pin(); err != nil {
 		return err
@@ -128,9 +138,10 @@ func (p *preparation) discoverKeys() (err error) {
 	return nil
 }
 
-// addLocks makes the operation lock all keys of each shard durably, in that shard's log. For a key
-// in a database that SWAPDB may exchange, it also locks the same name in all such databases,
-// because a later command may reach any of them.
+// addLocks makes the operation lock all keys of each shard durably, in that shard's log. It does so
+// by adding one hidden key per shard, which stands for all of them (fsm.AllKeys). For a key in a
+// database that SWAPDB may exchange, it also locks the same name in all such databases, because a
+// later command may reach any of them.
 func (p *preparation) addLocks() {
 	var watched, more []fsm.NeededKey
 	for _, slot := range p.hold.firstSlots {
@@ -149,7 +160,9 @@ func (p *preparation) addLocks() {
 	dispatch.AddKeys(&p.op, more)
 }
 
-// list replaces a command that reads all keys with one that has the shards' answers.
+// list replaces a command that reads all keys with one that has the shards' answers. If an earlier
+// SWAPDB may put another database in the place of the command's, it includes the answers for each
+// candidate.
 func (p *preparation) list(op *fsm.Op) (err error) {
 	databases := []int{op.DB}
 	if slices.Contains(p.swapped, op.DB) {
@@ -191,7 +204,9 @@ func (p *preparation) page(l *fsm.Listing, args [][]byte) error {
 func (p *preparation) spreadScripts(reply []byte) error {
 	missed := p.hold.groups
 	if p.op.LocksAllKeys() {
-		missed = missed[:len(missed)-len(p.hold.firstSlots)] // The first shard, if it has no slots.
+		// Each shard that serves slots has an element in firstSlots, and a durable lock. Only the
+		// first shard can be without slots, so at most that one remains.
+		missed = missed[:len(missed)-len(p.hold.firstSlots)]
 	}
 	for i, one := range p.op.Tx {
 		if len(missed) > 0 && fsm.ChangesAllShards(one.Cmd) && one.Cmd.Reach == fsm.NamedKeys {

@@ -21,7 +21,8 @@ import (
 // runs again.
 
 // pin returns an operation that gives all runs under the lock the same random seed and the same
-// result of TIME. That time is later than any that a shard has given to a script, because scripts
+// result of TIME. A script may derive key names from either, and would otherwise need different
+// keys in each run. That time is later than any that a shard has given to a script, because scripts
 // use TIME as a source of unique values.
 func (e *allGroups) pin() ([]fsm.Op, error) {
 	if !e.s.fw.n.Map().Level.Has(rules.KeyDiscovery) {
@@ -41,7 +42,9 @@ func (e *allGroups) pin() ([]fsm.Op, error) {
 
 var keysCommand, scanCommand = fsm.CommandOf("KEYS"), fsm.CommandOf("SCAN")
 
-// answers runs the command in q on all shards, and returns an answer for each that serves slots.
+// answers runs the command in q on all shards, and returns an answer for each that serves slots. An
+// answer has the key names that the command returned, and the shard's key count. The count serves
+// DBSIZE, and lets RANDOMKEY weight the shards by their size.
 func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 	ask := fsm.Op{Cmd: fsm.CommandNamed(q.Args), Args: q.Args, DB: q.DB, Slot: -1}
 	if ask.Cmd == scanCommand && len(q.Args) > 1 { // Fetch all matching keys in one call.

@@ -15,12 +15,15 @@ type Standalone struct {
 	shards router
 }
 
-// router is what a Standalone needs from the Forwarder.
+// router is what a Standalone needs from the Forwarder. Sessions returns nil as long as the server
+// has only one node.
 type router interface {
 	Sessions() *Shards
 	doUnsharded(g *store.Group, u *fsm.Unit, do func(*store.Group, *fsm.Unit) error) error
 }
 
+// doUnsharded runs a batch at g, marked as routed for a single shard. If the server has gained
+// shards since the caller checked, g skips the batch instead of running it on a part of the data.
 func (fw *Forwarder) doUnsharded(g *store.Group, u *fsm.Unit, do func(*store.Group, *fsm.Unit) error) error {
 	return fw.shards.unsharded(u, func(_ *Group, u *fsm.Unit) error { return do(g, u) })
 }

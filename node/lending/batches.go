@@ -60,7 +60,8 @@ type batch struct {
 
 // contendedBatches is the number of successive batches on the same keys that remember a refusal,
 // which means that another node's transaction was using those keys. They wait for their locks at
-// the lowest shard first (see lockOrder). After that, all participants are asked at once again.
+// the lowest shard first (see lockOrder), where they queue behind that node instead of being
+// refused again. After that, all participants are asked at once again.
 const contendedBatches = 16
 
 // A member is a transaction that is in a batch, or waiting for one.
@@ -88,7 +89,7 @@ type member struct {
 // newMember prepares an operation for the batcher, and chooses its coordinating shard.
 func (l *Coordinator) newMember(s *operation, parts []part, by *slots.Map) *member {
 	m := &member{s: s, slotMap: by, parts: parts, names: make([][]string, len(parts)), coordinating: coordinatingShard{group: parts[len(parts)-1].group}, turn: make(chan struct{})}
-	if !s.lockInOrder && by.Level.Has(rules.LendsAtOnce) { // oneByOne needs the highest shard.
+	if !s.lockInOrder && by.Level.Has(rules.LendsAtOnce) { // lockInOrder needs the highest shard.
 		m.coordinating, m.avoids = l.large.chooseShard(parts)
 	}
 	// A shared entry cannot carry what applies to one member only, such as a watch, a read-only
@@ -130,7 +131,8 @@ func nameOf(k *fsm.NeededKey) string {
 	return string(wire.AppendBytes(appendNumber(nil, uint64(k.DB)), k.Key))
 }
 
-// keysToClaim returns the keys that the member must claim if h coordinates.
+// keysToClaim returns the keys that the member must claim if h coordinates. If h is the member's
+// own choice, these are its keys in all other shards.
 func (m *member) keysToClaim(h coordinatingShard) []string {
 	if h.group != m.coordinating.group {
 		return m.keyNames(0, true) // All keys, because it may already be queued for those in h.
@@ -212,6 +214,9 @@ func (c *batcher) join(b *batch, m *member) bool {
 	if m.avoids != b.members[0].avoids { // Together, they would need the whole values.
 		return false
 	}
+	// The batch has one coordinating shard: the one with the larger values, or else the higher one.
+	// If m's choice wins, the previous shard becomes a participant, so the earlier members' keys in
+	// it must be claimed too.
 	home := b.coordinating.or(m.coordinating)
 	names := m.keysToClaim(home)
 	if home.group != b.coordinating.group {

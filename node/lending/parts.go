@@ -26,10 +26,10 @@ type part struct {
 	keys  []fsm.NeededKey
 	watch *WatchedPart // nil if no key in this shard is watched
 
-	waitersBefore uint64 // see fsm.Across
+	waitersBefore uint64 // which blocked clients pipelined scripts yield to; see pipeline.go
 
-	asked []fsm.Op // commands that the shard answers alone; see answers.go
-	proto int      // RESP version of their replies
+	asked []fsm.Op // read commands that the shard runs itself, to send replies instead of values
+	proto int      // RESP version of their replies; see answers.go
 }
 
 // An operation is a cross-shard command or transaction, with the state that it keeps across
@@ -37,7 +37,7 @@ type part struct {
 type operation struct {
 	*fsm.Unit
 	own    partition       // its keys by shard, without those that are only watched
-	linked []fsm.NeededKey // See links.go.
+	linked []fsm.NeededKey // keys that its values name, such as compaction targets; see links.go
 
 	pipeline *fsm.Pipeline // if set, Unit is the first of its units
 
@@ -66,6 +66,10 @@ func (d *partition) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey, li
 // divide splits keys by shard. The parts are in ascending order, which is the lock order. ops are
 // the operations that use the keys, and linked are further keys that their values name.
 func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part, error) {
+	// To avoid transferring large values, Plan marks the keys of which a shard may send only a
+	// part, or which it may keep while it runs their commands itself. A shard reserves memory for
+	// only one copy of a kept value. Under a memory limit, SendSharedSources therefore makes it
+	// send the values that the transaction may copy several times.
 	if m.Level.Has(rules.Delegation) {
 		fsm.Plan(keys, ops, func(key []byte) uint32 { return m.Slots[hashslot.Of(key)] })
 		if headroom.Limited() {
@@ -73,7 +77,8 @@ func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part,
 		}
 	}
 	keys = fsm.AppendLinked(keys, linked, ops)
-	// Nodes at lower feature levels do not understand these flags.
+	// Nodes at lower feature levels do not understand the flags NoValue (lock the key without
+	// sending its value) and Touches (count the use as an access for eviction).
 	without, touches := m.Level.Has(rules.LendsWithoutValues), m.Level.Has(rules.KeepsForm)
 	var parts []part
 	for _, k := range keys {

@@ -13,7 +13,13 @@ import (
 // A client may pipeline many scripts whose keys span shards (an fsm.Pipeline). To save commits,
 // they run in rounds, in which consecutive scripts share their key locks and one log entry. A round
 // takes its turn like one transaction that needs the keys of all its scripts, and may share its
-// locks with other clients' transactions (batches.go).
+// locks with other clients' transactions, as one member of a batch (batches.go). The entry is in
+// one coordinating shard. The other shards, the participants, each lock their keys and send the
+// values (an fsm.Loan).
+//
+// A client that is blocked on a key, as with BLPOP, must be served after the script that changes
+// the key, and before the next one. A round therefore stops after such a script. Only a key's own
+// shard knows who is blocked on it, so the participants report these keys with their locks.
 
 // DoPipeline runs one round of p, and may shorten p.Units for that. On success, at least the first
 // unit has a reply. Errors are as for Do. The feature level must have rules.ScriptBatches.
@@ -40,8 +46,9 @@ func (s *operation) units() []*fsm.Unit {
 	return []*fsm.Unit{s.Unit}
 }
 
-// trim shortens a round to the scripts that should run together with its first one. A round runs in
-// the shard that has its large values, so it ends before a script for which that shard differs.
+// trim shortens a round to the scripts that should run together with its first one. To avoid
+// transferring large values, a round runs in the shard that has them (large.go), so it ends before
+// a script for which that shard differs.
 func (l *Coordinator) trim(s *operation) {
 	if !s.pipelined() {
 		return
@@ -73,9 +80,10 @@ func (l *Coordinator) shardOfLarge(u *fsm.Unit) uint32 {
 }
 
 // waitersBefore returns fsm.Across.WaitersBefore for one shard of the members' transaction. A
-// pipeline yields to the clients that blocked on its keys, as with BLPOP, before its first entry in
-// that shard's log. The result is the index of that entry, math.MaxUint64 if there is none yet, or
-// 0 if no member is a pipeline.
+// pipeline stops only for the clients that blocked before its first entry in that shard's log.
+// Later ones are concurrent with the whole pipeline, and stopping for a consumer that keeps
+// blocking again would limit each round to one script. The result is the index of that entry,
+// math.MaxUint64 if there is none yet, or 0 if no member is a pipeline.
 func waitersBefore(members []*member, shard uint32) (index uint64) {
 	for _, m := range members {
 		if m.s.pipelined() {
@@ -86,6 +94,7 @@ func waitersBefore(members []*member, shard uint32) (index uint64) {
 }
 
 // noteLoans records the log indexes of the participants' locks in the operation's pipeline, if any.
+// In later rounds, waitersBefore uses the first index of each shard.
 func (s *operation) noteLoans(loans []fsm.Loan) {
 	if s.pipeline == nil {
 		return
@@ -95,7 +104,8 @@ func (s *operation) noteLoans(loans []fsm.Loan) {
 	}
 }
 
-// awaitedAt returns the keys on which clients are blocked at the participants.
+// awaitedAt returns the hashes of the keys on which clients are blocked at the participants. They
+// go into the round's entry, so that the coordinating shard stops after a script changes one.
 func awaitedAt(loans []fsm.Loan) (hashes []fsm.KeyHash) {
 	if planted.On(planted.RemoteWaiterIgnored) {
 		return nil

@@ -71,6 +71,10 @@ func appendTx(dst []byte, tx fsm.Across) []byte {
 // Tied that one of them has several keys, and Links that they may use keys which the value names.
 // Extents bound the elements that they can reach, such as the ends of a list.
 //
+// Writes means that the transaction may change the key, and NoValue that it does not need the
+// current value. Touches makes the use count as an access for eviction, and Counted keeps the shard
+// from counting a hit or a miss.
+//
 // The flags are, from the lowest bit: Writes, NoValue, Touches, Counted, MayStay, whether extents
 // follow, Tied and Links.
 func appendKeys(dst []byte, keys []fsm.NeededKey) []byte {
@@ -128,7 +132,7 @@ func appendValues(dst []byte, values []fsm.HeldKey) []byte {
 
 func appendLoan(dst []byte, loan *fsm.Loan) []byte {
 	dst = appendValues(appendNumber(dst, loan.Number), loan.Keys)
-	for _, h := range loan.Awaited { // empty unless the requester set WaitersBefore
+	for _, h := range loan.Awaited { // only for pipelined scripts; see pipeline.go
 		dst = appendNumber(dst, uint64(h))
 	}
 	return dst
@@ -201,7 +205,9 @@ func (r *reader) values() []fsm.HeldKey {
 	return values
 }
 
-// large decodes the rest of a lockTooLarge response. keys is the number of keys in the request.
+// large decodes the rest of a lockTooLarge response, with which a shard declines to lock and send
+// large values: their size in bytes, and the index of the largest among the request's keys. keys is
+// the number of keys in the request.
 func (r *reader) large(keys int) lockResult {
 	bytes, key := r.Number(), r.Number()
 	if r.end() != nil || bytes == 0 || bytes > 1<<62 || key >= uint64(keys) {

@@ -16,7 +16,10 @@ import (
 
 // This file is the sending side of change capture (CHANGES). A shard records each operation's
 // changes as a numbered item in its outbox, a replicated queue. Its primary sends the items to the
-// shard that has the capture's Redis stream, and drops them once the stream's position covers them.
+// shard that has the capture's Redis stream. That shard answers with the stream's position: a
+// cursor for each outbox, up to which the stream has the items. The sender drops the items that the
+// position covers.
+//
 // A vector names the undelivered items, of any shard, that later ones must follow. If such items
 // are lost, all shards enter a new epoch, and a reset entry in the stream tells its readers about
 // the gap. See package fsm/capture.
@@ -99,7 +102,7 @@ func (s *sender) step(ctx context.Context) (wait time.Duration, err error) {
 	case v.outdated && (untilDrop <= 0 || s.position.Epoch > epoch):
 		_, err = propose(s.g, fsm.AcknowledgeItems(s.def.ID, &s.position).Op())
 		s.dropped = time.Now()
-	case v.local && s.announced != epoch:
+	case v.local && s.announced != epoch: // The stream's shard spreads a new epoch to the others.
 		err = s.audit(ctx)
 	case time.Since(s.goalSince) > stallTimeout:
 		err = s.audit(ctx)
@@ -115,7 +118,8 @@ func (s *sender) step(ctx context.Context) (wait time.Duration, err error) {
 }
 
 // mustSend reports whether to send a batch. Even an empty one is sent after the slot map's epoch
-// has changed, as after an election, so that lost writes are noticed. It is also sent periodically
+// has changed, as after an election: the stream's shard compares the batch with its cursor for this
+// outbox, and so notices if either side has lost writes. An empty batch is also sent periodically
 // while items that the vector names are undelivered, to learn the stream's position.
 func (s *sender) mustSend(v *outboxView) bool {
 	return len(v.unsent.Items) > 0 || s.mapEpoch != s.c.n.Map().Epoch || len(v.vector) > 0 && time.Since(s.sent) >= checkInterval
@@ -175,6 +179,8 @@ func (s *sender) audit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// If some shards are in an earlier epoch, this moves them to the latest and fails, so that the
+	// audit is repeated.
 	recorded, err := s.c.recorded(ctx, all, s.def.ID)
 	if err != nil {
 		return err
@@ -190,6 +196,8 @@ func (s *sender) audit(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	// Items count as lost only if the slot map is current, because an outdated one may omit the
+	// shard that has them.
 	if existing.Covers(s.goal.Cursors) || s.c.n.Clustered() && !s.c.n.MapIsNewest(ctx, m) {
 		return nil
 	}

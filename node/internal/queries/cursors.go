@@ -27,8 +27,9 @@ import (
 // the shards would need less memory at first, but would retain old versions of documents for as long as
 // a client likes. The ID names the node, so that any other one can forward a read.
 //
-// That node also checks the user's permissions at each use, against the prefixes that the index had.
-// The index name in FT.CURSOR cannot decide this: the client chooses it, and an alias can move.
+// The node that keeps the cursor checks the user's permissions at each use, against the key
+// prefixes that the index had. The index name in FT.CURSOR cannot decide this: the client chooses
+// it, and an alias can move.
 
 // These limits apply to each node.
 const (
@@ -58,7 +59,7 @@ type Page struct {
 
 type cursor struct {
 	user, index string
-	withCount   bool // See request.Request.
+	withCount   bool // WITHCOUNT: even an empty page reports the total.
 	prefixes    []string
 	recheck     func(prefixes []string) (exists, allowed bool) // See Result.Recheck.
 	total       int64
