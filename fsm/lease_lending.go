@@ -41,7 +41,9 @@ func (l Leases) summary(k lease.Key) lease.Mark {
 	return mark
 }
 
-// transferable returns the payload that a transaction gets for a key, or nil if that is not a mark.
+// transferable returns the summary that a transaction gets in place of a mark, as a serialized
+// value. It returns nil if the key is not a mark. Marks are in the hidden metadata database
+// (Aside).
 func (l Leases) transferable(needed *NeededKey) []byte {
 	if needed.DB != keyspace.Aside {
 		return nil
@@ -86,6 +88,7 @@ func (l Leases) unlocked(k *lockedKey) {
 	if l.sweep = true; !r.Running() || l.mark(k.db, []byte(k.key)) != r.Mark {
 		return
 	}
+	// A write lock has prevented renewals, so give back its duration beyond the tolerated share.
 	refund := int64(0)
 	if k.writes {
 		refund = max(l.clock.now-r.Since-r.TTL/OutageShare, 0)
@@ -99,7 +102,8 @@ func (l Leases) unlocked(k *lockedKey) {
 // note is metadata in a write-back (noteFor).
 const recreatedName = "recreated"
 
-// noteCreated records that the transaction has created a key. b may be nil.
+// noteCreated records that the transaction has created a key. If a transferred key had a value, the
+// transaction must have deleted it first. b may be nil.
 func (b *runningTx) noteCreated(db int, key []byte) {
 	if b == nil {
 		return

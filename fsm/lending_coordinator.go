@@ -23,6 +23,10 @@ import (
 // commands need not look in two places. Their new values are then kept as pending write-backs until
 // each participant has them.
 //
+// In names, a loan is the keys of one participant (the lender), and a debt is a pending write-back.
+// A large value arrives in parts before that entry, and waits as a "staged value". A note is
+// metadata that travels with the keys, encoded as a hidden key.
+//
 // A transaction must not run twice, or after it was reported as aborted. The shard therefore
 // remembers each decided ID until the transaction times out, and then rejects it by its age. Age is
 // measured in ticks, a logical clock that the primary advances through the log. With wall time, a
@@ -78,7 +82,8 @@ func (l *KeyLoans) remember(tx *Across) {
 	l.decisions, l.newWork = append(l.decisions, decision{tx.ID, tx.Tick}), true
 }
 
-// tick implements #tick.
+// tick implements #tick. It advances the clock, and drops the decisions and staged values of the
+// transactions that have timed out.
 func (l *KeyLoans) tick() {
 	l.ticks++
 	l.decisions = slices.DeleteFunc(l.decisions, func(w decision) bool {
@@ -109,7 +114,7 @@ func (l *KeyLoans) Owed(id string, lender uint32) (number uint64, changed []Held
 	return 0, nil
 }
 
-// dropWriteBack implements #paid.
+// dropWriteBack implements #paid, which records that a participant has applied its write-back.
 func (l *KeyLoans) dropWriteBack(id string, lender uint32) {
 	l.writeBacks = slices.DeleteFunc(l.writeBacks, func(d *pendingWriteBack) bool { return d.tx.ID == id && d.participant == lender })
 }
@@ -190,7 +195,13 @@ func (m *Machine) invalidateTransferred(key []byte) {
 	}
 }
 
-// runBorrowing runs an operation with the keys that participants have transferred.
+// runBorrowing runs an operation with the keys that participants have transferred. last is the
+// index of the previously applied entry. A WATCH holds only if the primary checked it at that index
+// (op.decided), because the other replicas cannot check it themselves.
+//
+// The transactions of several clients can share one set of transferred keys (Together). The first
+// installs the keys, and the later ones ("joiners", with b.first set) use them. Each replies to its
+// own client, through b.to.
 func (l *KeyLoans) runBorrowing(op *Op, reply *resp.Writer, seed *Rand, last uint64) (result Result) {
 	b := op.Borrowed
 	if b.to != nil {
@@ -230,6 +241,7 @@ func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, un
 	if !unchanged {
 		return TxChanged
 	}
+	// Participants cannot refuse write-backs, so too many pending ones delay new transactions.
 	if l.backlogged(loans) {
 		return TxAgain
 	}
@@ -263,6 +275,9 @@ func (l *KeyLoans) endBorrowing() {
 	}
 	l.step = nil
 	back := l.extractKeys(b, len(b.loans))
+	// Add the notes that the participants need besides the values: the commands for keys that they
+	// did not send whole, the order of captured changes, what other regions need to merge the
+	// writes and apply them atomically, and the keys that are no longer attached to a lease.
 	l.appendCommands(b, back)
 	l.m.Captures().appendVectors(b, back)
 	if l.m.region.state.Merges() {
@@ -408,7 +423,7 @@ func quietKeys(changed []HeldKey) (quiet map[watchedKey]bool) {
 	return quiet
 }
 
-// mixes reports whether a command uses transferred keys.
+// mixes reports whether a command uses transferred keys. See runMixed.
 func (l *KeyLoans) mixes(cmd *Command, args [][]byte, db int) bool {
 	if l.step == nil || !cmd.ArityOK(len(args)) {
 		return false
@@ -448,6 +463,8 @@ func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 		if !slices.Contains(b.noted[:i], k) {
 			h := m.dumpKey(k.db, []byte(k.key))
 			f.add(k.db, h.op().Args...)
+			// These can link a time series to one in another shard. A Redis replica gets the two
+			// ends separately and may drop the link, so it needs a full synchronization.
 			if cmd.Name == "TS.CREATERULE" || isRename(cmd, nil) {
 				exports{m}.noteLinks(k.db, h.Key, nil)
 			}

@@ -28,6 +28,7 @@ var delegateCommand = &Command{
 	Spec: command.Spec{Name: "#DELEGATE", Arity: 3},
 }
 
+// delegate implements #delegate. It saves the commands for the participant's write-back.
 func delegate(c *frame) {
 	b := c.m.KeyLoans.step
 	if i, err := strconv.Atoi(string(c.Args[1])); err == nil && b != nil && i >= 0 && i < len(b.commands) {
@@ -44,7 +45,8 @@ func (b *runningTx) delegates(op *Op) (is bool) {
 	return is
 }
 
-// skipDelegated takes the place of a command that a participant will run.
+// skipDelegated takes the place of a command that a participant will run. It still invalidates the
+// written keys for CLIENT TRACKING, because the transaction's own client may have cached them.
 func (m *Machine) skipDelegated(op *Op, reply *resp.Writer) {
 	op.begin()
 	op.Uses(func(_ int, key []byte, use Use) {
@@ -64,14 +66,15 @@ type Delegation struct {
 }
 
 type delegated struct {
-	position int // In its transaction.
-	tag      uint64
+	position int    // In its transaction.
+	tag      uint64 // Sent with the command and returned with its reply, to match the two.
 	shard    uint32
 	sign     int64 // If it is not zero, the reply is added to that of DBSIZE with this sign.
 }
 
-// Delegate appends #delegate to the transactions that use kept values. It returns nil if none does.
-// Otherwise, call Restore after they have run.
+// Delegate appends #delegate to the transactions that use kept values. The client's node calls it
+// once the keys are locked, with what each participant has sent (loans). It returns nil if no value
+// was kept. Otherwise, call Restore after the transactions have run.
 func Delegate(units []*Unit, loans []Loan) *Delegation {
 	keepers := map[watchedKey]int{}
 	for i := range loans {
@@ -150,7 +153,7 @@ func (d *Delegation) Shards(u *Unit) (shards []uint32) {
 	return shards
 }
 
-// Hear takes the replies of one participant.
+// Hear takes the replies of one participant, each of which follows its command's tag.
 func (d *Delegation) Hear(replies []byte) {
 	for all := resp.Split(replies); len(all) > 1; all = all[2:] {
 		d.replies[string(all[0])] = all[1]

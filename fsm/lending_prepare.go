@@ -11,13 +11,18 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// In a cross-shard transaction, each participant locks its keys for the coordinating shard, and
-// later gets a write-back with the changes. To avoid copying a large value, it may send only an
-// excerpt, or nothing, and get commands back. It cannot refuse those after the commit, so it states
-// its refusals now, in a "note": metadata encoded as a hidden key.
+// In a cross-shard transaction, each participant locks its keys and sends them (a Loan) to the
+// coordinating shard, and later gets a write-back with the changes. To avoid copying a large value,
+// it may send only an excerpt (the elements that the commands can reach), or nothing, and get
+// commands back. It cannot refuse those after the commit, so it states its refusals now, in a
+// "note": metadata encoded as a hidden key. The coordinating shard then refuses on its behalf.
 //
 // This file has a participant's choice of what it sends for each locked key. The choice is in no entry
 // of its own log. It travels as a note among the keys, so the coordinating shard logs it.
+//
+// A value has "links" if it names other keys that its commands may use, as a time series names the
+// destinations of its compaction rules. It can stay only together with those keys
+// (lending_links.go).
 
 // LargeValue is the memory above which values should stay in their shard.
 const LargeValue = 64 << 10
@@ -26,7 +31,7 @@ const LargeValue = 64 << 10
 type sending uint8
 
 const (
-	sendsValue   sending = iota // Or a stand-in for an unneeded value (NeededKey.NoValue).
+	sendsValue   sending = iota // Or a dummy, if no command needs it (NeededKey.NoValue).
 	sendsExcerpt                // The write-back has the effects of the commands.
 	sendsNothing                // The write-back has the commands.
 )
@@ -39,14 +44,15 @@ type Offer struct {
 	sends   sending
 	excerpt *excerpt.Plan
 
-	stays, tied bool     // Like MayStay and Tied, but with regard to the value.
+	stays, tied bool     // Like NeededKey.MayStay and Tied, but with regard to the value.
 	links       [][]byte // The keys that its links reach, if some of them are not requested.
 }
 
 // Whole reports whether the whole value would be sent.
 func (o *Offer) Whole() bool { return o.Entry != nil && o.sends == sendsValue }
 
-// Offer returns what a cross-shard read gets for a key.
+// Offer returns what a cross-shard read gets for a key: its value, or possibly an excerpt if the
+// commands reach only a part of it (k.Extents). Offers starts from the same choice.
 func (l *KeyLoans) Offer(k *NeededKey) (o Offer) {
 	if k.NoValue {
 		return o
@@ -69,8 +75,9 @@ func (l *KeyLoans) Offer(k *NeededKey) (o Offer) {
 	return o
 }
 
-// Offers returns what a transaction gets for its keys. The values that may stay here do so only if
-// their total exceeds LargeValue. Keys are "tied" if they share a command or a link with another
+// Offers returns what a transaction gets for its keys. A value may stay here, so that nothing is
+// sent, if this shard can run all commands on it after the commit (MayStay). Such values stay only
+// if their total exceeds LargeValue. Keys are "tied" if they share a command or a link with another
 // key, and of those, all stay or none.
 func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
 	offers, all, size := make([]Offer, len(keys)), neededKeys{keys: keys}, 0
@@ -87,7 +94,9 @@ func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
 	tiedStay := !slices.ContainsFunc(offers, func(o Offer) bool { return o.tied && !o.stays })
 	for i := 0; size > knob.LargeValue.Of(LargeValue) && i < len(keys); i++ {
 		if o := &offers[i]; o.stays && (tiedStay || !o.tied) {
-			if o.sends = sendsNothing; !keys[i].Tied { // A command such as COPY allocates Bytes.
+			// A value that stays needs no memory for the transfer. But a command with several keys,
+			// such as COPY, may still allocate as much.
+			if o.sends = sendsNothing; !keys[i].Tied {
 				o.Bytes = 0
 			}
 		}
@@ -129,6 +138,9 @@ const preparedName = "prepared"
 
 // notePrepared adds that note if the write-back may contain commands. Refusals count only if those
 // may write.
+//
+// A transaction that locks all keys (l.all == lo), such as one with FLUSHALL or SWAPDB, always
+// counts as writing. It also gets a note with the memory of each database (usedName).
 func (l *KeyLoans) notePrepared(lent *Loan, lo *lockSet, offers []Offer, refusals func() Refusals) {
 	var kept []byte
 	writes := l.all == lo
@@ -193,7 +205,8 @@ func (l *KeyLoans) hearPrepared(b *runningTx, loans []Loan) bool {
 	return true
 }
 
-// adopt makes the machine refuse what the participants refuse, until restore is called.
+// adopt makes the coordinating shard refuse what the participants refuse, until restore is called.
+// A command thus fails before the commit if its participant could not accept it.
 func (m *Machine) adopt(r Refusals) (restore func()) {
 	writes, deny := m.writeRefusal, m.deny
 	if m.writeRefusal = cmp.Or(writes, r.Writes); r.Memory {

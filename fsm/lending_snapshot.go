@@ -23,7 +23,9 @@ import (
 //	pending write-backs:  transaction, participant, lock number, log index, keys (AppendHeldKeys)
 //	staged values:        only if there are any; see appendStaged
 //
-// Across.Append encodes a transaction.
+// Across.Append encodes a transaction. A lock number is the log index of the entry that took the
+// locks. Staged values are large values that arrive in several entries, and wait outside the
+// keyspace for their transaction (lending_large.go).
 
 // format returns the field, or "" if there is no state.
 func (l *KeyLoans) format() string {
@@ -55,6 +57,8 @@ func (l *KeyLoans) format() string {
 		number(uint64(d.participant))
 		number(d.number)
 		number(d.at)
+		// A large value (Aside) gets only a placeholder here. The snapshot stores it after the
+		// keys, which avoids copying it in memory.
 		changed := slices.Clone(d.changed)
 		for i := range changed {
 			if changed[i].Aside != nil {

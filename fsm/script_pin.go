@@ -20,6 +20,9 @@ import (
 //
 // The time is later than every shard's script time, and no other script runs during the hold, so TIME
 // still rises.
+//
+// The file also has what #pin shares with other internal operations that prepare a script's retry:
+// the state that they set (txScope), and the functions that put them before a client's command.
 
 var pinCommand = &Command{Write: onWrite(pin), Level: rules.KeyDiscovery, Forwardable: true, Spec: command.Spec{Name: "#PIN", Arity: 3}}
 
@@ -44,12 +47,14 @@ func pin(c *frame) {
 type txScope struct {
 	seed    *Rand             // see #pin; nil: the entry's
 	micros  int64             // see #pin; 0: the shard's script time
-	answers map[string][]byte // see script_queries.go
-	wanted  *wantedKeys       // of a transaction that only reads; else nil
+	answers map[string][]byte // replies to scripts' calls of PUBSUB and COMMAND (script_queries.go)
+	wanted  *wantedKeys       // keys and replies that a retry needs; nil unless onlyReads
 }
 
 // onlyReads reports whether all of a client's commands in a transaction are reads. Only the replica
-// that answers runs them, so that replica alone can refuse the transaction.
+// that answers runs them, so that replica alone can refuse the transaction without diverging from
+// the others. It does so if a read lacks something, such as a key of another shard, and requests
+// that for the retry (txScope.wanted).
 func onlyReads(tx []Op) bool {
 	for i := range tx {
 		if tx[i].Writes() && !tx[i].Internal() {
@@ -59,7 +64,9 @@ func onlyReads(tx []Op) bool {
 	return true
 }
 
-// Prefixed returns a transaction that runs internal operations and then a command or a transaction.
+// Prefixed returns a transaction that runs internal operations (steps), such as #pin, and then a
+// command or a transaction. What the steps set lasts only for their transaction, so even a single
+// command must be wrapped in one. Unprefixed hides this from the client.
 func Prefixed(op Op, steps []Op) Op {
 	tx := Op{Slot: op.Slot, Across: op.Across, Also: op.Also, Watch: op.Watch, Tx: steps[:len(steps):len(steps)]}
 	if op.Tx != nil {

@@ -24,6 +24,10 @@ import (
 //  3. Load. Each shard keeps its keys locked, and loads its spool in short entries that its primary
 //     proposes.
 //
+// The new data is a stream of records (package staging): first the definitions of function
+// libraries, search indexes and change captures, then keys and parts of large values, and an end
+// marker.
+//
 // The alternative was to send a snapshot file to each replica outside the log, and to log only the
 // decision. That writes less. But a replica that had missed the file could not apply the decision, and
 // neither could a witness's log or the archive. Here, the spool is replicated state like any other, so
@@ -98,8 +102,8 @@ func (o *Op) Stages() bool {
 	return o.Cmd == stageCommand && bytes.HasPrefix(o.Args[1], []byte{writeMessage})
 }
 
-// These are error replies. NOSTAGE means that the restore must use commands, and RESTAGE that it must
-// start again.
+// These are error replies. NOSTAGE means that an atomic restore is not possible, so the backup must
+// be restored with ordinary commands. RESTAGE means that the restore must start again.
 const (
 	ErrStageGone  = "ERR the staged data was discarded: another restore has begun, or this one was idle for too long"
 	ErrStageMoved = "RESTAGE slots have moved between shards since the restore began"
@@ -157,6 +161,7 @@ func (s Staging) Status(id uint64) (st staging.Status) {
 		slots, st.Phase, st.Size, st.Loaded, st.Memory = s.slots, s.phase, s.spool.Size(), s.loaded, s.memory
 	}
 	slots.Ranges(func(first, last uint16) { st.Slots = append(st.Slots, [2]uint16{first, last}) })
+	// The Redis streams of change captures (CHANGES) take memory in addition to the new data.
 	for _, sc := range s.m.captures.all {
 		if e := (captureStreams{s.m.Captures()}).entry(sc); e != nil {
 			st.Streams += int64(e.MemUsage())
@@ -166,7 +171,8 @@ func (s Staging) Status(id uint64) (st staging.Status) {
 }
 
 // Largest returns the memory of the largest staged key, and whether the eviction policy could evict
-// any staged key.
+// any staged key. They determine by how much the new data may exceed maxmemory, as the backup of a
+// full database can (node/internal/restores/fit.go).
 func (s Staging) Largest(p Policy) (memory int64, evictable bool) {
 	return s.largest, p != NoEviction && (!p.volatile() || s.volatile > 0)
 }
@@ -255,6 +261,7 @@ func (s Staging) check(kind staging.Kind, body []byte) error {
 		return err
 	case staging.KindKeys:
 		return s.eachIn(body, func(rec *rdb.Record) error {
+			// Hidden metadata, such as a stored reply of ONCE, is checked like a string key.
 			if h, ok := staging.HiddenIn(rec); ok {
 				rec = &rdb.Record{Key: h.Key, Value: keyspace.NewRawString(h.Value), ExpireAt: h.ExpireAt}
 			} else if rec.Kind != rdb.KeyValue {
@@ -275,6 +282,8 @@ func (s Staging) check(kind staging.Kind, body []byte) error {
 	return staging.ErrMalformed
 }
 
+// admit checks that a staged key belongs in this shard, and counts its memory unless it has
+// expired.
 func (s Staging) admit(db int, key []byte, expireAt, memory int64) error {
 	switch databases := s.m.Databases.number(); {
 	case db < 0 || db >= databases:

@@ -105,6 +105,8 @@ func (g *heartbeater) tasks(s *state, wanted map[any]func(context.Context)) {
 	if !s.hasRegions() {
 		return
 	}
+	// The key includes the membership's epoch, so each change restarts the tasks, which then send
+	// at once.
 	type heartbeatKey struct {
 		to    stamp.Life
 		epoch uint64
@@ -152,6 +154,7 @@ func (g *heartbeater) metrics(ctx context.Context, fresh bool) (metrics, error) 
 	if sum.Complete > 0 {
 		g.complete = time.UnixMilli(sum.Complete)
 	}
+	// A time in the future was recorded while the clock was wrong, so the lag is unknown.
 	if g.complete.UnixMilli() > latestComplete() {
 		g.complete = time.Time{}
 	}
@@ -266,6 +269,7 @@ func (g *heartbeater) exchange(ctx context.Context, to *roster.Member, mine *hea
 	defer g.links.give(l)
 	sent := time.Now()
 	answer, err := l.call(ctx, callHeartbeat, request)
+	// The node that was called has stopped responding, but another one of its region is available.
 	if errors.Is(err, errAbandoned) {
 		return g.exchange(ctx, to, mine)
 	}
@@ -299,8 +303,10 @@ func (g *heartbeater) mergeMembership(theirs *heartbeat) error {
 		if theirs.Out {
 			return r.HearOut(&theirs.Roster, theirs.ID, theirs.Life)
 		}
-		// A region that has not written since it started, or accepts no writes, may adopt a later
-		// incarnation of itself. In any other case, Hear removes it if theirs lists one.
+		// If theirs lists a later incarnation of this region, this region was restored from files
+		// that predate it. It may adopt that incarnation if it has not written since it started, or
+		// accepts no writes. Otherwise, Hear removes it, so that two running instances of a region
+		// cannot keep superseding each other.
 		if !g.startup.done() || !r.Takes() {
 			r.Recall(&theirs.Roster)
 		}

@@ -13,6 +13,14 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
+// This file decides in which region a client's batch of commands runs. Normally, one primary region
+// (Home) executes all writes. The secondary regions forward their clients' writes to it, and answer
+// reads from their own replicated data. If several regions write (Merges), the region depends on
+// each operation's keys (route.go).
+//
+// If the operations of a batch need different treatment, only the first ones run (RunFirst).
+// Unit.Ran tells the session how many were answered, and it submits the others again.
+
 // Error replies for commands that cannot run.
 const (
 	errRemoved            = "READONLY This region was removed and does not accept writes: see REGIONS"
@@ -75,7 +83,9 @@ func (r *Regions) ForwardsWrites() bool {
 	return s.hasRegions() && (s.Merges || !r.sessions.writesHere(s))
 }
 
-// Do implements transport.Group.
+// Do implements transport.Group. While the primary region is changing, there may be no region that
+// is ready to execute a batch. Do then retries with the current membership, for as long as the
+// batch's budget allows.
 func (ss *sessions) Do(u *fsm.Unit) error {
 	waiter, retrying := u.Waiter, false
 	loop := dispatch.Loop{Budget: u.Budget, Pause: backoff(2*time.Millisecond, 50*time.Millisecond),
@@ -103,6 +113,8 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 // attempt runs a batch, or its first operations, in the region that is responsible for them.
 func (ss *sessions) attempt(u *fsm.Unit) error {
 	mark := u.Mark()
+	// The membership that chose the region may be outdated. If the shards have refused the writes
+	// for that reason, checkRegion discards the replies, so that Do can retry.
 	checkRegion := func(err error) error {
 		if err == nil && misdirected(u) {
 			u.Rewind(mark)
@@ -136,6 +148,8 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
 	case ss.lacksLeases(s, u):
+		// Some region's release is too old for leases, and could not expire this one if it became
+		// the primary region.
 		if n := slices.IndexFunc(u.Ops, acquiresLease); n > 0 {
 			return u.RunFirst(n, ss.Do)
 		}
@@ -143,6 +157,8 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
 	case ss.opensPrimary(s, u):
+		// An unauthenticated client must not write through this region if the primary region
+		// requires authentication.
 		if n := slices.IndexFunc(u.Ops, writesData); n > 0 {
 			return u.RunFirst(n, ss.Do)
 		}
@@ -156,6 +172,8 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 		}
 		return checkRegion(ss.run(s, local, u, r))
 	case s.Merges && ss.writesHere(s) && !ss.forwarder.watches(u):
+		// A read-only batch runs here, unless its WATCH is held in another region. It must not miss
+		// a forwarded write that was acknowledged but has not been replicated back yet.
 		return checkRegion(ss.afterOwnWrites(s, u, local.Do))
 	case ss.writesHere(s) && !ss.forwarder.watches(u):
 		return checkRegion(local.Do(u))
@@ -240,7 +258,8 @@ func (ss *sessions) groups() transport.Group {
 	return loadingShards{}
 }
 
-// DoStale implements transport.Group.
+// DoStale implements transport.Group. It refuses a read that could miss a pending write: one that
+// another region has executed for this region's clients, but that may not have arrived here yet.
 func (ss *sessions) DoStale(u *fsm.Unit) error {
 	if s := ss.membership.now(); ss.loads(s) {
 		return store.ErrLoading

@@ -89,12 +89,20 @@ func (r *Regions) startupTask(wanted map[any]func(context.Context)) {
 }
 
 // checkAtStartup runs the check. It returns an error if the check must be repeated, because the
-// first shard is unavailable or the membership has changed.
+// first shard, which stores the region membership, is unavailable or the membership has changed.
+//
+// A region counts its writes per incarnation (Life), and heartbeats report how many of them each
+// other region has received. If one has more than this region, writes were lost here. The check
+// then records that in the membership (Lost), which stops this region's writes until it has
+// recovered.
 func (r *Regions) checkAtStartup(ctx context.Context) error {
 	s, err := r.membership.fresh()
 	if err != nil || !s.hasRegions() {
 		return err
 	}
+	// Ask the other nodes of this region which forwarded writes were acknowledged but have not been
+	// replicated back yet (pending.go), so that reads on this node do not miss them. A region that
+	// executes no writes (Takes) has nothing else to check.
 	if r.sessions.forwarder.sharePending(marks{}, true); !s.Takes() {
 		return nil
 	}
@@ -102,13 +110,15 @@ func (r *Regions) checkAtStartup(ctx context.Context) error {
 	within, cancel := context.WithTimeout(ctx, startupSlowTimeout)
 	defer cancel()
 	for b := backoff(pollFast, pollNormal); ; {
+		// silent means that some region has not reported its count yet, and slow that such a region
+		// is not known to be unreachable. theirs is the highest reported count.
 		silent, slow := false, false
 		var theirs uint64
 		for _, m := range s.Others() { // The heartbeat tasks contact them.
 			switch a := r.heartbeats.of(m.ID); {
 			case !a.metricsAt.IsZero():
 				theirs = max(theirs, a.metrics.Writes.Of(s.Life).Writes)
-			case m.Said > 0:
+			case m.Said > 0: // A region that has only asked to join is not awaited.
 				silent, slow = true, slow || !a.unreachable()
 			}
 		}
@@ -128,6 +138,8 @@ func (r *Regions) checkAtStartup(ctx context.Context) error {
 		case r.membership.now().epoch() != s.epoch():
 			return errOtherView
 		case err == nil && !slow && (!silent || time.Since(began) > startupUnreachableTimeout), !b.Sleep(within):
+			// The files may still be outdated. Remember their state, so that the writes that only
+			// this region has can be counted later (only_here.go).
 			if silent {
 				r.noteStartingPoint(ctx)
 			}

@@ -88,7 +88,7 @@ func opBytes(o *fsm.Op) (n int) {
 }
 
 // dropTooLate refuses the requests for which disk space ran out while they were queued, and returns
-// the others.
+// the others. It keeps those that bypass all limits (Participant.always).
 func (sn *Snapshots) dropTooLate(reqs []*request) []*request {
 	kept := reqs[:0]
 	for _, q := range reqs {
@@ -113,6 +113,7 @@ func dropAbandoned(reqs []*request, took time.Duration) []*request {
 	}
 	kept := make([]*request, 0, len(reqs)) // The array of reqs may be shared.
 	for _, q := range reqs {
+		// A batch must finish if earlier entries have run a part of it (from > 0).
 		if q.from == 0 && q.unit.Abandoned != nil && q.unit.Abandoned() {
 			q.answer(ErrAbandoned)
 		} else {

@@ -40,7 +40,7 @@ type AllKeysLock struct {
 type holding struct {
 	node     string
 	lifetime time.Duration
-	frozen   atomic.Bool // The shard has drained. An exclusive lock then stops shardState.now.
+	frozen   atomic.Bool // The shard has drained. An exclusive lock then stops keys from expiring.
 
 	mu          sync.Mutex
 	term, epoch uint64 // Of the primary and of its slots. They are zero until the shard has drained.
@@ -100,8 +100,9 @@ func (g *Group) DrainTimeout() time.Duration {
 	return min(max(2*time.Duration(g.gate.drained.Load()), shortestDrain), longestDrain)
 }
 
-// LockAllKeys takes the lock. It returns context.DeadlineExceeded if the shard is busy, and ErrLent if a
-// key lock is stuck.
+// LockAllKeys takes the lock. It returns context.DeadlineExceeded if the shard is busy. It returns
+// ErrLent, without closing the gate, if the oldest key lock (loan) of a cross-shard transaction
+// seems stuck, because the shard could not drain then.
 func (g *Group) LockAllKeys(ctx context.Context, lock AllKeysLock) error {
 	if loans := g.Loans(); len(loans) > 0 && loans[0].Age > stuckLock && !g.Participant.progresses(loans[0].Number) {
 		return ErrLent
@@ -123,7 +124,8 @@ func (g *Group) UnlockAllKeys(holder uint64) (lasted bool) {
 	return lasted
 }
 
-// UnlockAllKeysOf ends the lock if the given node holds it. "" stands for any node.
+// UnlockAllKeysOf ends the lock if the given node holds it. "" stands for any node. It is called
+// when that node has disconnected, or this replica is no longer the primary.
 func (g *Group) UnlockAllKeysOf(node string) {
 	if c := g.gate.closed.Load(); c != nil && (node == "" || c.node == node) {
 		g.UnlockAllKeys(c.held)

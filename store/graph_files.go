@@ -25,8 +25,8 @@ type graphFiles struct {
 	disk *Disk  // May be nil.
 	log  hclog.Logger
 
-	kept   []string
-	pruned bool
+	kept   []string // The names in the last call of keepOnly.
+	pruned bool     // keepOnly has run.
 }
 
 const (
@@ -52,7 +52,8 @@ func (f *graphFiles) load(g *graph) {
 	}
 }
 
-// loadIfFits reserves memory for the content of the file, which Load checks before it uses any of it.
+// loadIfFits loads the graph if enough memory is free. Load holds the file's content in memory,
+// because it checks all of it before it uses any.
 func (g *graph) loadIfFits(file *os.File) error {
 	info, err := file.Stat()
 	if err != nil {

@@ -19,6 +19,9 @@ import (
 // and this file links it in the background. Until then, queries scan it directly. The pending
 // vectors are the graph's backlog, and the graph is congested if that has grown by more than
 // maxBacklog.
+//
+// Each replica also saves its graphs in local files (graph_files.go), so that it need not link all
+// vectors again after a restart.
 
 // graphs links the pending vectors of a replica's indexes into their HNSW graphs. It does not need the
 // shard's lock for that, so applying an entry never waits for a graph. Instead, the primary delays
@@ -27,7 +30,7 @@ type graphs struct {
 	state   *shardState
 	startup *Startup
 	files   graphFiles
-	account func(*fsm.Machine)
+	account func(*fsm.Machine) // Updates the shard's recorded memory usage.
 	wake    chan struct{}
 
 	all       []*graph                        // Owned by run.
@@ -36,7 +39,7 @@ type graphs struct {
 	congested atomic.Pointer[[]*search.Index] // Nil if no index is.
 }
 
-// A graph is the state of one vector field, or of a vector set.
+// A graph is the state of one vector field, or of a vector set (VADD; see vector_set_files.go).
 type graph struct {
 	*vector.Index
 	owner      *search.Index // Nil for a vector set.
@@ -54,13 +57,17 @@ const (
 	graphInterval = 100 * time.Millisecond // Between checks for new graphs while there is work.
 )
 
-// note is called under the shard's lock after the indexes have changed.
+// note wakes run if there may be new vectors to link. It also does so if the last vector field has
+// just been dropped, so that its graph and file are released. It is called under the shard's lock
+// after the indexes have changed.
 func (gs *graphs) note(m *fsm.Machine) {
 	if m.Search().HasVectors() || gs.any.Load() {
 		wakeUp(gs.wake)
 	}
 }
 
+// run links pending vectors and saves the graphs that are due, until stop is closed. It then saves
+// them once more.
 func (gs *graphs) run(stop <-chan struct{}) {
 	defer func() {
 		for _, g := range gs.all {
@@ -81,7 +88,9 @@ func (gs *graphs) run(stop <-chan struct{}) {
 			again = time.After(knob.SaveGraphs.Time(saveInterval))
 		}
 		if gs.work(stop) {
-			if wakeUp(gs.wake); headroom.Exhausted() { // The limit may have fallen.
+			// Memory can run out although the shard has not grown, for example if the limit has
+			// fallen. Relieve then frees indexes, which can be rebuilt.
+			if wakeUp(gs.wake); headroom.Exhausted() {
 				gs.state.exclusively(func(m *fsm.Machine) {
 					m.Search().Relieve()
 					gs.account(m)
@@ -94,8 +103,8 @@ func (gs *graphs) run(stop <-chan struct{}) {
 	}
 }
 
-// applied reports whether the log has been applied. Before that, a graph's file would match too few
-// vectors.
+// applied reports whether the log that existed at startup has been applied. Loading a graph's file
+// must wait for that, because it restores the links of only those vectors that are present.
 //
 // The state machine never sees Raft's own entries. If a follower's log ends with one, only
 // Startup.Replaying shows the end, but it does so while the last entries are still being applied.
@@ -111,7 +120,8 @@ func (su *Startup) applied(end *time.Time) bool {
 	return time.Since(*end) > margin
 }
 
-// refresh updates the list of graphs and their files. It returns false if that is not possible yet.
+// refresh updates the list of graphs, loads the files of new ones, and deletes the files of dropped
+// ones. It returns false if that is not possible yet.
 func (gs *graphs) refresh() bool {
 	var found []*graph
 	var files []string
@@ -182,6 +192,7 @@ func workOneTurn(stop <-chan struct{}, step func() bool) bool {
 	return true
 }
 
+// measure publishes which indexes have a congested graph, for delay.
 func (gs *graphs) measure() {
 	var congested []*search.Index
 	for _, g := range gs.all {
@@ -200,6 +211,7 @@ func (gs *graphs) measure() {
 func (gs *graphs) anyCongested() bool { return gs.congested.Load() != nil || vectorset.AnyCongested() }
 
 // delay holds back a batch while it would add to a congested graph, but not beyond maxWriteDelay.
+// This lets linking catch up, and so keeps down the number of vectors that every query must scan.
 func (gs *graphs) delay(u *fsm.Unit) (waited bool) {
 	const poll = 2 * time.Millisecond
 	for end := time.Now().Add(maxWriteDelay); gs.affects(u) && time.Now().Before(end); waited = true {
@@ -208,6 +220,8 @@ func (gs *graphs) delay(u *fsm.Unit) (waited bool) {
 	return waited
 }
 
+// affects reports whether a batch may add data to a congested vector set, or to a key that a
+// congested index covers.
 func (gs *graphs) affects(u *fsm.Unit) (found bool) {
 	if growsCongestedSet(u) {
 		return true

@@ -28,7 +28,8 @@ type setFiles struct {
 const (
 	setGraphDir = "vector-sets"
 	graphSuffix = ".hnsw"
-	// unusedFileLife keeps the file of a set that is absent only while it is being transferred.
+	// unusedFileLife is how long a file is kept after the last graph that used it is gone. Its set
+	// may be absent only while it is being transferred.
 	unusedFileLife = time.Minute
 )
 
@@ -95,9 +96,11 @@ func (f *setFiles) saveAll(closing bool) {
 		delete(f.graphs, id)
 	}
 	f.mu.Unlock()
-	f.prune(time.Time{})
+	f.prune(time.Time{}) // Only the superseded files.
 }
 
+// save writes a graph, if that is due, under the current signature of its set. If that fails, the
+// graph keeps its previous file.
 func (f *setFiles) save(set vectorset.Graph, g *graph, closing bool) {
 	if !g.saveDue(closing) {
 		return

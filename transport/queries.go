@@ -18,6 +18,11 @@ import (
 // session's normal batches. This file keeps them atomic inside MULTI: it pauses other clients'
 // writes or, if the transaction itself writes, runs them in the shard where that is possible. It
 // also checks ACLs against an index's key prefixes and the keys that a query finds.
+//
+// A data command (Handler.Data) runs in a shard's state machine, and a server command
+// (Handler.Conn) runs in the session. A query is a server command with an Isolate function, which
+// starts the pause and returns the function that ends it. That one fails if the pause has ended
+// early, for example because it timed out or a primary changed.
 
 const errQueryWithWrites = "EXECABORT Transaction discarded because a search query cannot be combined with " +
 	"writes or scripts. Send them in a pipeline without MULTI"
@@ -53,14 +58,16 @@ func (s *Session) executeIsolated(tx transaction) {
 	repeatable := s.tx.watch.group == nil && !slices.ContainsFunc(tx.queue, func(q queuedCommand) bool {
 		return q.node.Item.Data == nil && q.node.Item.Conn.Isolate == nil
 	})
+	// Outside cluster mode, some reads take locks, which would conflict with the pause. They run
+	// separately.
 	for i, q := range tx.queue {
 		switch data := q.node.Item.Data; {
 		case data == nil, s.srv.opts.Router.Cluster():
-		case data.Reach == fsm.SeesAll:
+		case data.Reach == fsm.SeesAll: // KEYS and DBSIZE would lock all shards.
 			tx.queue[i].node = separately(q.node, -1, nil)
 		case data.Logged != nil: // PFCOUNT would lock its keys for writing.
 			tx.queue[i].node = separately(q.node, q.slot, q.slots)
-		case data.ReadsLinks && data.ByPattern(q.args):
+		case data.ReadsLinks && data.ByPattern(q.args): // TS.INFO would lock related series.
 			tx.queue[i].node = separately(q.node, int(hashslot.Of(q.args[1])), nil)
 		}
 	}
@@ -138,7 +145,9 @@ func (s *Session) MayUsePrefixes(args [][]byte, prefixes []string, writes bool) 
 }
 
 // PrefixRecheck returns a function that repeats MayUsePrefixes for reading, with the rules that the
-// user has by then. It is safe for concurrent use, even after the session has ended.
+// user has by then, and reports whether the user still exists. A query's cursor calls it before
+// each use, so that revoking access also affects open cursors. It is safe for concurrent use, even
+// after the session has ended.
 func (s *Session) PrefixRecheck(args [][]byte) func(prefixes []string) (exists, allowed bool) {
 	user, spec, db := s.User(), s.last, s.db
 	head := [][]byte{slices.Clone(args[0]), slices.Clone(args[1])} // A rule can name the index.

@@ -21,7 +21,9 @@ type Series struct {
 	sealed []*chunk // Clones share the chunks and the list, so only appending may happen in place.
 	tail   chunk    // It is empty only if the series is.
 	bytes  int      // The memory of config and sealed.
-	// intact is the time from which retention has removed no sample.
+	// intact is the time from which retention, which frees samples beyond a configured age, has
+	// removed no sample. Compaction uses it to tell for which time buckets it still has all
+	// samples.
 	intact int64
 }
 
@@ -52,6 +54,11 @@ func (s *Series) Labels() []keyspace.Label { return s.config.Labels }
 func (s *Series) Config() Config { return *s.config }
 
 // Configure replaces the settings, except for the encoding.
+//
+// Expired samples are hidden at once, but freed later. A different retention or a new compaction
+// rule (TS.CREATERULE) could reveal them, so Configure first purges those that no rule needs. A
+// rule may have a "carry": a summary of the earlier samples in a time bucket that it aggregates
+// (carry.go). A carry that ends before the last purged sample would leave a gap, and is dropped.
 func (s *Series) Configure(c Config) {
 	c.Uncompressed = s.config.Uncompressed
 	var purged int64
@@ -157,6 +164,8 @@ func (s *Series) replace(i, j int, samples []Sample) {
 		s.bytes -= c.size()
 	}
 	s.sealed = slices.Concat(s.sealed[:i], made, s.sealed[j:])
+	// If the tail was replaced, the last chunk becomes the new one. Clones may share its data, so
+	// Clip makes the next append copy it.
 	if n := len(s.sealed) - 1; n >= 0 && s.tail.count == 0 {
 		s.tail, s.sealed[n] = *s.sealed[n], nil
 		s.sealed, s.tail.data, s.bytes = s.sealed[:n], slices.Clip(s.tail.data), s.bytes-s.tail.size()

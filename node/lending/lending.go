@@ -172,8 +172,10 @@ func (l *Coordinator) run(s *operation) error {
 			return err
 		}
 	}
-	// Movable operations only read values. One that holds the lock on all keys (Held) takes key
-	// locks instead, because shards fail every optimistic read while that lock is held.
+	// A Movable operation only reads values, so it can run on copies of them and check afterwards
+	// that none has changed. One that holds the lock on all keys (Held; see store/all_keys_lock.go)
+	// takes key locks instead, because shards fail every such optimistic read while that lock is
+	// held.
 	if s.Ops[0].Movable() && s.Held == 0 {
 		if done, err := l.read(s); done {
 			return err
@@ -182,8 +184,9 @@ func (l *Coordinator) run(s *operation) error {
 	return l.transact(s)
 }
 
-// subscribe subscribes to invalidations from all shards of an operation. It must precede a tracking
-// client's read.
+// subscribe subscribes to invalidations from all shards of an operation. It must precede the read
+// of a client with CLIENT TRACKING, which could otherwise cache a value and never learn of its
+// change.
 func (l *Coordinator) subscribe(s *operation) error {
 	return l.retryUntil(s.Budget, func() (time.Duration, error) {
 		parts, err := l.namedParts(s)

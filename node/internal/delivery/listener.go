@@ -11,8 +11,11 @@ import (
 
 // Nodes send Pub/Sub messages and keyspace events only to nodes that may have listeners:
 // subscribers or CLIENT TRACKING clients. This file announces whether this node has any. The epoch
-// of that status rises with each change. Each response counts the lapses, the times that the other
-// node may have failed to deliver to this one.
+// of that status rises with each change, and is odd while it has.
+//
+// Each response counts the lapses, the times that the other node may have failed to deliver to this
+// one. After a new lapse, this node disconnects its listeners, so that they do not miss messages
+// without noticing. The count is per run, a number that identifies the other node's process.
 
 // linger is how long a node still asks for messages after its last listener has gone, so that clients
 // that subscribe briefly do not each wait for a round of announcements.
@@ -71,7 +74,8 @@ func (l *listener) poke() {
 	}
 }
 
-// listen returns when each other node knows that this one listens, or has failed to answer.
+// listen returns when each other node knows that this one listens, or has failed to answer. It must
+// precede a subscription or CLIENT TRACKING, so that the client gets all later messages.
 func (l *listener) listen() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

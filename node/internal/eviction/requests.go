@@ -29,11 +29,13 @@ const (
 type request struct {
 	Group uint32               `json:"group"`
 	Order *store.EvictionOrder `json:"order,omitempty"`
-	// Limit and Settings are the results of the sender's Gauge.Limit.
+	// Limit is the sender's memory limit, and Settings the revision of the settings from which it
+	// was computed (Gauge.Limit). They let the primary recognize an outdated limit.
 	Limit    int64  `json:"limit"`
 	Settings uint64 `json:"settings"`
-	// Full makes the shard's writes wait until the sender's next request. The primary's own node may
-	// have free memory.
+	// Full means that the sender is too far over its limit. It makes the shard's writes wait until
+	// the sender's next request, or for at most replyWait. The primary would not hold them
+	// otherwise, because its own node may have free memory.
 	Full bool `json:"full,omitempty"`
 }
 
@@ -151,6 +153,8 @@ func (c *Coordinator) call(l *link, req request, r reply) reply {
 		time.AfterFunc(failedFor, func() { l.busy.Store(false) })
 		return r
 	}
+	// The local replica may not have applied the deletions yet. Record the primary's usage, so that
+	// this lag does not cause further evictions.
 	if g := c.n.Groups()[req.Group]; g != nil {
 		g.Eviction.Expect(answer.MemoryUsage)
 	}

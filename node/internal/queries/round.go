@@ -60,6 +60,8 @@ type attempt struct {
 func (a *attempt) ask(ctx context.Context) ([][]byte, error) {
 	deadline, _ := ctx.Deadline()
 	left := time.Until(deadline)
+	// A shard must stop waiting for its index before the deadline, so that its report of the cause
+	// arrives in time.
 	a.waitMs = int(max(min(max(a.wait, shortestWait), left-min(left/2, shortestWait)), 0).Milliseconds())
 	return a.q.askAll(ctx, a.shards, core.SvcQuery, a.append)
 }
@@ -134,6 +136,8 @@ func (q *Queries) repeat(ctx context.Context, j *job) error {
 				}
 				return outOfTime(cause, timeout)
 			case j.Isolated && errors.Is(err, store.ErrIndexBuilding), q.n.Stopping():
+				// An isolated query has paused all writes for its transaction (MULTI), so it must
+				// not wait for an index to be built.
 				return outOfTime(err, timeout)
 			}
 			if outdated = errors.Is(err, store.ErrOtherIndex); outdated && fresh {
