@@ -34,15 +34,17 @@ func (b Backlog) Bytes() int { return b.sc.outbox.Bytes() }
 // Free returns by how many bytes the backlog can grow before writes are refused.
 func (b Backlog) Free() int64 { return int64(knob.CaptureBacklog.Of(MaxBacklog) - b.Bytes()) }
 
-// High reports whether the backlog is more than half full. Replicas stop applying an entry when an
-// operation crosses this threshold (rules.BacklogStops), so it must not change.
+// High reports whether the backlog is more than half full. When an operation crosses this
+// threshold, every replica leaves the rest of the entry unapplied, so that the primary can delay
+// those writes (rules.BacklogStops). The threshold must therefore be the same in all releases.
 func (b Backlog) High() bool { return int64(b.Bytes()) > b.Free() }
 
 // changeOverhead is a generous estimate for the size of a change without its key and value.
 const changeOverhead = 128
 
 // Growth estimates how many bytes the operations add at most. It assumes that a script writes one
-// captured key that it does not declare. declared reports whether they declare any.
+// captured key that it does not declare. declared reports whether the operations name a captured
+// key that they write.
 func (b Backlog) Growth(ops []Op) (n int64, declared bool) {
 	perKey := b.sc.Values + changeOverhead
 	for i := range ops {

@@ -70,7 +70,8 @@ func (k catalogKeeper) commitAll(captures []catalog.Capture, indexes []catalog.I
 	hiddenKeys(k).set(catalogKey, k.m.catalog.content)
 }
 
-// hear considers another shard's copy.
+// hear handles another shard's copy, and adopts it if it is newer. The master's shard instead keeps
+// its own definitions and raises its version above the other's, unless it has never had any.
 func (k catalogKeeper) hear(other catalog.Catalog) {
 	switch own := k.m.Catalog(); {
 	case !other.Contradicts(own):
@@ -82,7 +83,9 @@ func (k catalogKeeper) hear(other catalog.Catalog) {
 	}
 }
 
-// review makes the master and this copy agree, if the shard has the master.
+// review makes the master and this copy agree, if the shard has the master. The hidden key can
+// change without the copy, through migration or replication between regions. review therefore runs
+// before a command changes the definitions, and at the end of each entry while any are in use.
 func (k catalogKeeper) review() {
 	m := k.m
 	if !m.serves(CatalogSlot) {
@@ -150,7 +153,8 @@ func (k catalogKeeper) activate(id uint64) {
 	}
 }
 
-// drop removes a capture. Unless active is set, it leaves one that has been activated.
+// drop removes a capture. Unless active is set, it leaves one that has been activated. That form
+// cancels the creation of a capture whose stream name turns out to be taken.
 func (k catalogKeeper) drop(id uint64, active bool) {
 	if def := k.m.catalog.ByID(id); def != nil && (active || !def.Active) {
 		k.commit(slices.DeleteFunc(slices.Clone(k.m.catalog.Captures), func(c catalog.Capture) bool { return c.ID == id }))

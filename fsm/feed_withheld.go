@@ -51,7 +51,11 @@ func (x exports) marked(db int, key []byte) bool {
 		x.m.Captures().StreamAt(db, key) != nil
 }
 
-// withhold reports whether an effect must not be exported, and if so, records the keys that it writes.
+// withhold reports whether an effect must not be exported, and if so, records the keys that it
+// writes for settle. It omits those that belong to other shards in a cross-shard transaction.
+//
+// Besides effects on marked or already withheld keys, it withholds those that might use one:
+// effects within FENCE ATTACH, and those that find keys by a pattern, such as SORT with BY.
 func (x exports) withhold(db int, args [][]byte) bool {
 	m, op := x.m, Op{Cmd: findWrite(args), Args: args, DB: db}
 	if op.Cmd == nil {
@@ -117,7 +121,7 @@ func (x exports) omitFrom(s *Snapshot) {
 		}
 		s.omitted[k] = true
 		s.sizes[k.db].keys--
-		if e.ExpireAt() != 0 || s.lent[k] != 0 {
+		if e.ExpireAt() != 0 || s.lent[k] != 0 { // lent has the expiries of locked keys.
 			s.sizes[k.db].expires--
 		}
 	}

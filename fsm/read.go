@@ -24,6 +24,15 @@ func (m *Machine) Read(u *Unit, now int64, seed uint64) (good bool) { return m.r
 
 // read implements Read. If a is not nil, the batch's scripts are being tried as reads
 // (script_try.go). It then also returns false if one of them reaches a write.
+//
+// A batch may be discarded and run again, but its side effects must happen only once. Events and
+// messages are therefore held back, in u.held or in a, until the replies are known to count. Hits
+// and misses are likewise added to the statistics only at the end.
+//
+// The batch may end early, and u.Ran then tells the caller how many operations have run. That
+// happens if the replies have reached u.Room bytes, if an operation must be retried before the
+// later ones may run, or if the read of a large value is left unfinished in u.steps. The caller
+// completes that with Unit.Finish, without blocking writes for long (read_steps.go).
 func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) {
 	if m.Transfer.Misrouted(u) {
 		u.Ran, u.Missing = 0, 0
@@ -77,11 +86,15 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			op.Result = m.readTx(c, op, u)
 		default:
 			c.waiter = u.waiterOf(i)
+			// Allow an unfinished read only if no operation follows, or if the caller expects the
+			// batch to end early.
 			if u.InSteps && a == nil && (u.Room > 0 || i+1 == len(u.Ops)) {
 				c.later = u
 			}
 			op.Result = m.readOne(c, op, u)
 		}
+		// Drop the messages, hits and misses of an operation that will run again, or that has
+		// already reported them in an earlier run.
 		if op.killed = op.Result.Status == Killed; op.Result.Retryable() {
 			holder.kept, c.Hits, c.Misses, c.NeedsLog = holder.kept[:kept], hits, misses, needsLog
 		} else if op.wasReported() {
@@ -109,11 +122,15 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			break
 		}
 	}
+	// These are the two cases that Read describes: aged marks the first, and NeedsLog a read with
+	// something to store, such as the estimate that PFCOUNT caches. A batch that cannot be logged
+	// replies without storing it.
 	if c.aged && !planted.On(planted.ExpiredKeyComesBack) || c.NeedsLog && !u.Stale && !u.ReadOnly && (m.scratch != nil || u.storeReads(len(u.Ops) == 1)) {
 		u.dropSteps()
 		u.Rewind(start)
 		return false
 	}
+	// If the last command has blocked, register it as waiting for its keys.
 	if c.waiter != nil {
 		m.Waiting.settle(c, u.Ops[len(u.Ops)-1].Cmd)
 	}
@@ -125,6 +142,8 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	return true
 }
 
+// readOne runs one command of a batch. A command without a read handler, such as EVAL, is tried as
+// a read, unless the client may not write at all (see readOnly).
 func (m *Machine) readOne(c *frame, op *Op, u *Unit) Result {
 	if slot := m.unserved(op.slot(m), op.Across); slot >= 0 {
 		return m.moved(c.Writer, slot)
@@ -151,6 +170,10 @@ func (m *Machine) readOne(c *frame, op *Op, u *Unit) Result {
 	return c.result(mark, errors)
 }
 
+// readTx runs a transaction that only reads. If one of its commands needs something from elsewhere,
+// such as a key of another shard, a request for that replaces the whole reply, and the sender
+// repeats the transaction with it. A script that was killed is marked, so that no retry starts it
+// again.
 func (m *Machine) readTx(c *frame, op *Op, u *Unit) Result {
 	if !m.Waiting.WatchHolds(op.Watch, c.Time) {
 		c.NullArray()
@@ -206,6 +229,9 @@ func (m *Machine) readTx(c *frame, op *Op, u *Unit) Result {
 //
 // Such a client may not write. As in Redis, it may still run any script, and only the script's
 // writes fail. The script therefore runs as a read. It is not logged, and needs no trial run.
+//
+// The script must still be cached for a later EVALSHA. A stale read adds it to a cache that only
+// this process has (script_brought.go). Otherwise, the primary commits it afterwards; see Loads.
 func (c *frame) readOnly(cmd *Command, u *Unit) {
 	if cmd.Local != nil && u.Stale {
 		cmd.Local(&c.ReadCall)

@@ -37,8 +37,10 @@ type Homes struct {
 	Patterns []KeyHome `json:"patterns,omitempty"` // The first match applies.
 	Rest     Writer    `json:"rest"`
 	// Steward means that this is the one region that may change function libraries.
-	Steward  bool         `json:"steward,omitempty"`
-	Inherits []stamp.Life `json:"inherits,omitempty"` // see converge.Slot
+	Steward bool `json:"steward,omitempty"`
+	// Inherits lists the incarnations of restored or removed regions whose CRDT metadata this
+	// region cleans up; see converge.Slot.
+	Inherits []stamp.Life `json:"inherits,omitempty"`
 }
 
 func (h *Homes) writer(key []byte) Writer {
@@ -86,7 +88,9 @@ func (o *Op) Stewarded() (is bool) {
 }
 
 // refuses reports whether a client's operation uses SWAPDB, or changes keys or functions that
-// another region must write. The database must be active-active.
+// another region must write. The database must be active-active. It never refuses writes that
+// arrive by replication (streaming) or slot migration (bringing), which are already committed
+// elsewhere.
 func (r Region) refuses(step *Op) (refused bool) {
 	h := r.State().Homes
 	if r.m.streaming || r.m.Transfer.bringing || planted.On(planted.CopyWrites) {
@@ -110,8 +114,9 @@ func (r Region) refuses(step *Op) (refused bool) {
 	return refused
 }
 
-// WithScripts replaces EVALSHA and EVALSHA_RO with EVAL and EVAL_RO if this shard has cached the
-// script. The region to which they are forwarded may not have it.
+// WithScripts prepares operations for forwarding to their keys' primary region. It replaces EVALSHA
+// and EVALSHA_RO with EVAL and EVAL_RO if this shard has cached the script, because that region may
+// not have it.
 //
 // It leaves ONCE unchanged. A retry must have the same words to match the stored reply, whichever
 // region receives it and whatever that region has cached.

@@ -16,8 +16,14 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// In an active-active database, incoming deltas and copies of slots are merged with the local data
-// as CRDTs (package converge). This file adds these markers to those of region_apply.go:
+// In an active-active database, several regions write to the same keys. They exchange deltas, each
+// with one log entry's changes to one hash slot. A region that cannot apply a delta fetches a full
+// copy of the slot instead. This file merges both with the local data as CRDTs (package converge),
+// and builds the deltas of local writes.
+//
+// Incoming data is logged as a transaction, which an Arrival builds and an arriving applies on
+// every replica. Internal commands ("markers") say what each part of it contains. This file adds
+// these markers to those of region_apply.go:
 //
 //	#deltas
 //	    the following SET holds deltas; each is merged only if the slot has all writes that
@@ -45,13 +51,17 @@ func (r Region) slot(slot uint16, a *arriving) *converge.Slot {
 		Level: r.m.runs, DefersExpiry: r.m.runs.Has(rules.DeferredExpiry), SignsZeros: r.m.runs.Has(rules.SignedZeroScores)}
 }
 
+// Changed adds a changed metadata key to the digest by which replicas are compared, and makes a
+// slot migration in progress copy the key again.
 func (h marksHost) Changed(name []byte) {
 	h.m.mix(name)
 	h.m.Transfer.copyAgain(keyspace.Aside, name)
 }
 
-// Run ignores this region's limit for the length of strings. The other region has accepted the
-// write, and a patch that fails halfway cannot be undone.
+// Run runs a command on behalf of a merge. It may be part of a patch: a write that is replicated as
+// commands to repeat, instead of as a value. Run ignores this region's limit for the length of
+// strings. The other region has accepted the write, and a patch that fails halfway cannot be
+// undone.
 func (h marksHost) Run(db int, args [][]byte) bool {
 	if limit := &h.m.ks.Limits.ProtoMaxBulkLen; h.m.runs.Has(rules.UnlimitedPatches) {
 		defer func(own int) { *limit = own }(*limit)
@@ -85,8 +95,9 @@ func (r Region) dropMarks(slot uint16) {
 	}
 }
 
-// stampMutations builds a slot's delta from the mutation records in text, and timestamps it.
-// p.Writes is 0 if they have changed nothing that other regions need.
+// stampMutations builds a slot's outgoing delta, timestamps it, and adds it to the slot's version
+// vector. text holds the mutation records in which the entry's commands have described their
+// changes. p.Writes is 0 if they have changed nothing that other regions need.
 func (r Region) stampMutations(p *pieces.Piece, text []byte) {
 	s := r.slot(p.Slot, nil)
 	p.Seen = r.Vector(nil, p.Slot)
@@ -117,7 +128,8 @@ func (a *Arrival) deltas(all []*pieces.Piece) {
 	a.tx = append(a.tx, internalOp("#deltas"), carrier(0, 0, text))
 }
 
-// Blend is like Merge for an active-active database: the copy is merged into the slot.
+// Blend adds a full copy, which is merged into the slot instead of replacing it as in Merge. For a
+// large copy, it returns parts that the caller must commit first, each in its own entry.
 func (a *Arrival) Blend(c *pieces.Copy) (parts []Op) {
 	text := append(pieces.AppendVector(binary.AppendUvarint(nil, uint64(c.Origin)), c.Vector), c.Body...)
 	parts, digest := a.stage(c.Slot, text)
@@ -140,7 +152,10 @@ func (r Region) Untidy(slot uint16) (is bool) {
 	return is
 }
 
-// tidies returns the callback that records the cleanup after a merge as this region's mutations.
+// tidies returns the callback to which package converge reports keys with obsolete CRDT metadata.
+// The callback adds a mutation record for each, so that the cleanup happens when this entry's delta
+// is built (stampMutations), and reaches the other regions like a local write. It does nothing
+// while this region may not write.
 func (a *arriving) tidies(slot uint16) func(db int, key []byte, d converge.Deed) {
 	return func(db int, key []byte, d converge.Deed) {
 		if a.State().Writes {
@@ -149,6 +164,8 @@ func (a *arriving) tidies(slot uint16) func(db int, key []byte, d converge.Deed)
 	}
 }
 
+// mergeDeltas implements #deltas. It lists the slot of each delta that it cannot merge in the
+// transaction's reply, so that a full copy of that slot is fetched.
 func (a *arriving) mergeDeltas(text []byte) {
 	for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {
 		if p := pieces.ReadPiece(&r); !r.Bad && (!a.m.serves(int(p.Slot)) || !a.mergeDelta(&p)) {
@@ -157,6 +174,9 @@ func (a *arriving) mergeDeltas(text []byte) {
 	}
 }
 
+// mergeDelta merges one delta, and reports whether the slot now contains it. A duplicate therefore
+// counts as taken. It rejects a delta that is invalid, whose slot has no version vector yet, or
+// whose writer had seen writes that the slot lacks.
 func (a *arriving) mergeDelta(p *pieces.Piece) (taken bool) {
 	own := a.Vector(nil, p.Slot)
 	switch {
@@ -174,6 +194,9 @@ func (a *arriving) mergeDelta(p *pieces.Piece) (taken bool) {
 	return true
 }
 
+// mergeSlot implements #blend, and reports whether the copy was valid and has been merged. words
+// are the marker's arguments after the slot. A slot that has no version vector yet is emptied
+// first, and adopts the copy's origin.
 func (a *arriving) mergeSlot(slot uint16, words [][]byte, commands []Op) (taken bool) {
 	text := carriedBy(commands)
 	if parts := int(hexNumber(words[0])); parts > 0 {
@@ -200,7 +223,7 @@ func (a *arriving) mergeSlot(slot uint16, words [][]byte, commands []Op) (taken 
 }
 
 // parseBody decodes the body of a delta or copy. It accepts only keys of the slot, and only
-// commands that patch their own key.
+// commands that patch their own key (see Run).
 func parseBody(slot uint16, b []byte, at stamp.Stamp) (converge.Body, bool) {
 	return converge.ParseBody(b, at, func(db int, key []byte, command [][]byte) bool {
 		if _, own := parseMetadataKey(slot, key); !IsDatabase(db) || hashslot.Of(key) != slot || db == keyspace.Aside && own {

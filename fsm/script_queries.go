@@ -10,15 +10,18 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// PUBSUB and COMMAND depend on a node's clients and on its build, so replicas cannot answer them
-// for a script. The client's session does. The script continues with an empty reply, is undone, and
-// reports its queries as it reports keys of other shards (undeclared_keys.go). The session sends it
-// again, in a transaction that logs the replies:
+// This file lets scripts call PUBSUB and COMMAND. Such a call is a "query". Its reply depends on a
+// node's clients and on its build, so replicas cannot compute it themselves. The client's session
+// does. On its first run, the script continues with an empty reply and is then undone. Its result
+// lists its queries, in the same way as it lists keys that it needs from other shards
+// (undeclared_keys.go). The session sends the script again, in a transaction that first logs each
+// reply:
 //
 //	#answer <query> <reply>
 //
-// Undoing takes a savepoint, which most scripts should not pay for. So only a script whose text
-// contains one of the two names in quotes can call them in the log.
+// Undoing a logged script takes a savepoint, which most scripts should not pay for. A script
+// therefore gets one for its queries only if its text contains one of the two names in quotes, and
+// without one, its queries fail. A script that runs as a read changes nothing, and needs none.
 
 // Query is a call of PUBSUB or COMMAND by a script.
 type Query struct {
@@ -99,7 +102,8 @@ func answersOf(c *frame) *map[string][]byte {
 	return &c.answers
 }
 
-// mayQuery reports whether a logged operation runs a script that may call PUBSUB or COMMAND.
+// mayQuery reports whether a logged operation runs a script that may call PUBSUB or COMMAND, and
+// therefore needs a savepoint.
 func (sc *Scripting) mayQuery(op *Op) bool {
 	if op.Cmd == nil || !sc.m.runs.Has(rules.ServerQueries) {
 		return false
@@ -127,7 +131,9 @@ const errScriptQuery = "ERR This Redis command cannot be called from this script
 	"write its name as a string literal, and do not combine it with FLUSHALL, FLUSHDB, SWAPDB, ONCE, " +
 	"or a read-only script in a transaction that writes"
 
-// query implements PUBSUB and COMMAND in a script.
+// query implements PUBSUB and COMMAND in a script. It returns the reply that #answer has supplied.
+// If there is none, it records the query for the next run and returns a placeholder, or fails if
+// the script cannot run again.
 func query(h *scriptHost, args [][]byte) {
 	q := Query{Proto: h.reply.Proto, Args: args}
 	key := q.key()
@@ -155,7 +161,10 @@ func query(h *scriptHost, args [][]byte) {
 	}
 }
 
-// queried returns where the script's unanswered queries are noted, or nil if it cannot run again.
+// queried returns where the script's unanswered queries are recorded, or nil if it cannot run
+// again. A script that may write can run again only if a savepoint undoes it, and a read-only
+// script in a logged transaction only if the whole transaction just reads. Any other read can
+// always run again, so its collector is created on demand.
 func (h *scriptHost) queried() *wantedKeys {
 	m := h.read.m
 	switch {
@@ -176,9 +185,17 @@ func irreversible(cmd *Command) bool {
 	return cmd != nil && cmd.Write != nil && len(cmd.Keys) == 0 && cmd.Extract == nil && cmd.Name[0] != '#'
 }
 
-// allows reports whether a command may run under the savepoint. An irreversible one may only if the
-// operation is not going to be undone, and from then on it cannot be. With several shards, such
-// commands first need the lock on all keys: see script_flush.go.
+// allows is called before each command of a transaction or of a script that may write. If it
+// returns false, the run ends there and is undone. s may be nil.
+//
+// It keeps an irreversible command out of a run that must be undone, because the run has already
+// recorded something that it lacks, such as the reply to a query. If the run lacks nothing so far,
+// the command is allowed and the run becomes final: it can no longer be undone, so later queries
+// fail with errScriptQuery.
+//
+// The check applies if all keys are available in this shard (queriesOnly), or if the operation has
+// locked the keys of all shards (everywhere). Otherwise, such a command must first request that
+// lock; see script_flush.go.
 func (s *savepoint) allows(cmd *Command) bool {
 	if s == nil || !s.wanted.queriesOnly && !s.everywhere || !irreversible(cmd) {
 		return true

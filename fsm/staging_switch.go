@@ -28,8 +28,9 @@ import (
 // the switch, and loading has no effects.
 
 var switchCommand = &Command{Write: onWrite(switchData), Level: rules.StagedRestore, Reach: ChangesAll, Forwardable: true,
-	// The write-backs include the command's database, so all replicas must see the same one. The
-	// log records it only if the command is Binary.
+	// The decision reaches the other shards in the transaction's results (write-backs). Those
+	// include the command's database, so all replicas must see the same one. The log records it
+	// only if the command is Binary.
 	Binary: true,
 	Spec:   command.Spec{Name: "#SWITCH", Arity: 4}}
 
@@ -41,7 +42,9 @@ func SwitchStage(id uint64, shards int, trim bool) Op {
 // Switches reports whether the batch is the result of SwitchStage. It must be the last in its entry.
 func (u *Unit) Switches() bool { return len(u.Ops) > 0 && u.Ops[0].Cmd == switchCommand }
 
-// ready returns the ID of the restore to which the shard can switch, or zero.
+// ready returns the ID of the restore to which the shard can switch, or zero. The spool must be
+// complete, the shard must serve the same slots as when staging began, and it must not share its
+// data with another server or region in a way that forbids a restore (see refusal).
 func (s Staging) ready() uint64 {
 	if s.phase != staging.Staged || s.slots != s.served() || s.refusal() != "" {
 		return 0
@@ -49,6 +52,9 @@ func (s Staging) ready() uint64 {
 	return s.id
 }
 
+// switchData implements #switch. It runs first in the coordinating shard, which refuses unless the
+// expected number of shards are all ready for this restore. Each participating shard then runs it
+// as part of its write-back.
 func switchData(c *frame) {
 	s := c.m.Staging()
 	id, _ := strconv.ParseUint(string(c.Args[1]), 10, 64)
@@ -69,12 +75,17 @@ func switchData(c *frame) {
 		s.phase, s.switched, s.counts = staging.Loading, id, staging.Counts{}
 		s.deleteOld(c)
 		s.resetCaptures(string(c.Args[3]) == "1")
-		s.loadRecord() // Other regions read the definitions without waiting for key locks.
+		// The first record has the definitions (see define). It is loaded at once, because other
+		// regions read them without waiting for key locks.
+		s.loadRecord()
 		c.OK()
 	}
 }
 
-// deleteOld deletes the data, and tells all who observe it that every key has changed.
+// deleteOld deletes the data, including the replies that ONCE has stored for retries, and tells all
+// who observe it that every key has changed. Slot migrations must restart their copies, watches
+// break, client-side caches are invalidated, and other regions copy every slot again. The command
+// feed reports a change that no command expresses.
 func (s Staging) deleteOld(c *frame) {
 	m := s.m
 	for db := range m.ks.Databases() {
@@ -110,14 +121,16 @@ func (s Staging) resetCaptures(trim bool) {
 // loadBytes is how much of the spool one entry loads.
 const loadBytes = 1 << 20
 
+// load loads the next records of the spool. The primary proposes one log entry for each call
+// (LoadStage) until the spool is used up, so that no entry takes long to apply.
 func (s Staging) load() {
 	for end := s.loaded + int64(knob.ValuePart.Of(loadBytes)); s.Loading() && s.loaded < end && s.m.failure == nil; {
 		s.loadRecord()
 	}
 }
 
-// loadRecord loads the next record. That was checked, so an error means that this replica's spool is
-// damaged.
+// loadRecord loads the next record. The record was checked when it was staged, so an error means
+// that this replica's spool is damaged.
 func (s Staging) loadRecord() {
 	kind, body, err := s.record(s.loaded)
 	switch s.loaded += staging.HeadSize + int64(len(body)); {
@@ -158,7 +171,7 @@ func (s Staging) define(body []byte) error {
 	return nil
 }
 
-// add loads a key or a hidden value.
+// add loads a key, or a hidden value: a stored reply of ONCE or the last fencing token of a slot.
 func (s Staging) add(rec *rdb.Record) {
 	m := s.m
 	if rec.Kind != rdb.KeyValue {
@@ -192,7 +205,7 @@ func (s Staging) grow(body []byte) error {
 		return err
 	}
 	ks, slot := s.m.ks, hashslot.Of(p.Key)
-	if p.Memory > 0 && !s.expired(p.ExpireAt) {
+	if p.Memory > 0 && !s.expired(p.ExpireAt) { // Only the first part has Memory set.
 		s.m.Transfer.forgetParts(slot)
 		ks.Add(keyspace.Aside, slot, partialValueKey(slot), rdb.Seed(p.Payload, p.Length))
 		ks.Settle()
@@ -220,10 +233,14 @@ func (s Staging) grow(body []byte) error {
 	return nil
 }
 
-// loadingLock is the transaction ID of the lock on all keys that a shard holds while it loads.
+// loadingLock is the transaction ID of the lock on all keys that a shard holds while it loads. It
+// is the same kind of lock as a cross-shard transaction takes, and keeps commands from seeing
+// partly loaded data.
 const loadingLock = "restore"
 
-// endEntry takes or releases that lock. A participant's lock for the switch ends in the same entry.
+// endEntry runs at the end of every log entry. It takes loadingLock if the shard has begun to load.
+// A participant's lock for the switch ends in the same entry, so there is no gap between the two.
+// When the load is complete, it releases the lock and makes blocked clients check their keys again.
 func (s Staging) endEntry() {
 	m, l := s.m, &s.m.KeyLoans
 	switch {

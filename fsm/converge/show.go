@@ -30,7 +30,8 @@ func (k *key) runIfAny(command string, words [][]byte) {
 
 func number[N int | int64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }
 
-// show updates the keyspace to match the elements of type kind in some, and the header's deadline.
+// show updates the keyspace to match the elements of type kind in some, which are all or a part of
+// the key's merged elements. It also applies the deadline in the key's CRDT metadata (its header).
 // The key must not hold another type, and kind must not be a stream. For a list, some must contain
 // all elements.
 func (k *key) show(kind keyspace.Kind, some []cells.Cell) {
@@ -77,7 +78,8 @@ func (k *key) showValue(c *cells.Cell) {
 	}
 }
 
-// showObject replaces the key's object with the winning version, if that differs.
+// showObject replaces the key's object (a value of a module type, which is a single element) with
+// the winning version, if that differs.
 func (k *key) showObject(c *cells.Cell) {
 	if dump, _ := c.Value(); !bytes.Equal(k.shownCell(c.Kind, nil).value, dump) {
 		k.run("RESTORE", number(k.head.times.Until()), dump, []byte("REPLACE"), []byte("ABSTTL"))
@@ -153,7 +155,9 @@ func (k *key) showList(all []cells.Cell) {
 	k.showSplice(s)
 }
 
-// showSplice applies a splice to the visible list, skipping its unchanged prefix and suffix.
+// showSplice replaces the s.n elements from index s.at of the visible list with s.values, skipping
+// the unchanged prefix and suffix. Unless a single LSET will do, it pops from the nearer end of the
+// list through that range, and pushes the new values and the other popped elements.
 func (k *key) showSplice(s splice) {
 	if k.value == nil {
 		k.runIfAny("RPUSH", s.values)

@@ -19,6 +19,9 @@ import (
 // that only one region may write is therefore identical everywhere, including its pending entries.
 // Each write to such a stream is replicated as a command to repeat (Patch), and gives all elements
 // a new timestamp. A region that has missed one finds them all new in the next copy of the slot.
+//
+// The code calls an element a "cell". To "show" merged elements is to run the commands that make
+// the stream in the keyspace, which clients read, match them.
 
 // entryValue encodes the fields and values of an entry, each with its length as a prefix.
 func entryValue(e *keyspace.StreamEntry) (value []byte) {
@@ -38,6 +41,7 @@ func pairsOf(value []byte) (pairs [][]byte) {
 	return pairs
 }
 
+// streamCell returns the visible state of the named element; see eachStreamCell for the names.
 func streamCell(s *keyspace.Stream, name []byte) (cell shown) {
 	if id, is := cells.EntryOf(name); is {
 		s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
@@ -96,16 +100,23 @@ func cellIn(all []cells.Cell, name []byte) *cells.Cell {
 	return &cells.Cell{}
 }
 
-// anyMade looks up the original write of each of the elements' versions in the version vector v. It
-// reports whether v has seen any of them or, if has is false, whether v lacks any.
+// anyMade tells whether a region already knew some elements, given its version vector v: the record
+// of the writes that it has seen. Each version of an element counts by the write that first made
+// it, even if it was renewed since. anyMade reports whether v has seen any of those writes or, if
+// has is false, whether v lacks any.
 func anyMade(some []cells.Cell, v stamp.Vector, has bool) bool {
 	return slices.ContainsFunc(some, func(c cells.Cell) bool {
 		return slices.ContainsFunc(c.Versions, func(one cells.Version) bool { return v.Has(one.Made) == has })
 	})
 }
 
-// showStream updates the keyspace after rec was merged into a stream. before and all are the key's
-// elements before and after the merge.
+// showStream updates the keyspace after rec, another region's update of the key, was merged into a
+// stream. before and all are the key's elements before and after the merge. t.Own and t.Theirs are
+// the version vectors of this region and the other one.
+//
+// It either adopts the other region's state, or updates the local entries and consumer groups. In
+// the latter case, it also raises the last ID and the count of added entries to those of the other
+// region.
 func (t *merger) showStream(k *key, before, all []cells.Cell, rec *record) {
 	before, all = ofStream(before), ofStream(all)
 	// theirs means that the other region has sent the whole stream, and had seen all that remains
@@ -145,6 +156,11 @@ func (k *key) restoreStream(s *keyspace.Stream, all []cells.Cell) {
 }
 
 // showEntries adds, replaces and removes the stream entries that differ between before and now.
+//
+// XADD accepts only IDs above the stream's last one. Entries with other IDs are "late", and are
+// inserted directly. A consumer group may already have passed the ID of a late entry that is new,
+// and would never deliver it. keepLateUnread therefore makes it pending for a reserved consumer,
+// whose entries XREADGROUP delivers first (groups.go).
 func (k *key) showEntries(before, now []cells.Cell) {
 	var late []keyspace.StreamItem
 	var passed, gone []keyspace.StreamID

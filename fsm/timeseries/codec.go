@@ -61,6 +61,8 @@ type decoder struct {
 	done  bool
 }
 
+// decode implements keyspace.ObjectType.Decode. It is called with each piece of the encoding and
+// its own previous result, and finally with nil data, for which it returns the complete series.
 func decode(version int, partial keyspace.Object, data []byte) (keyspace.Object, error) {
 	if version != encodingVersion {
 		return nil, fmt.Errorf("unknown encoding version %d", version)
@@ -102,7 +104,8 @@ func (c *chunk) appendTo(dst []byte) []byte {
 	return append(append(dst, c.pending), c.data...)
 }
 
-// parseChunk returns nil unless b is exactly what its samples encode to.
+// parseChunk returns nil unless b is exactly what its samples encode to. The input may come from
+// any client, through RESTORE.
 func (d *decoder) parseChunk(b []byte) *chunk {
 	r := &wire.Reader{Rest: b}
 	count := r.Number()

@@ -6,6 +6,14 @@ import (
 	"slices"
 )
 
+// This file parses the time range and the options of TS.RANGE and TS.REVRANGE. The parser keeps its
+// first error and then has no arguments left, so the steps need not check for errors.
+//
+// The accepted syntax depends on the cluster's feature level (the Dialect), so that all nodes agree
+// during an upgrade. From rules.SeriesAsInRedis on, it follows Redis: empty arguments between
+// options are skipped, the first of a repeated option counts, and BUCKETTIMESTAMP and EMPTY are
+// accepted without AGGREGATION. Below that level, p.earlier is set, and the last repetition counts.
+
 const maxAggregators = 16
 
 // RangeSyntax describes the arguments of ParseRange for command tables.
@@ -23,7 +31,7 @@ func (d Dialect) ParseRange(args [][]byte, reverse bool) (*Range, error) {
 type rangeParser struct {
 	parser
 	q              *Range
-	hasFrom, hasTo bool
+	hasFrom, hasTo bool  // Whether the bound is a timestamp, as opposed to - or +.
 	dependent      Error // The name of an option that needs AGGREGATION.
 }
 
@@ -37,7 +45,8 @@ var rangeWords = []string{
 	"LATEST", "COUNT", "FILTER_BY_TS", "FILTER_BY_VALUE", "AGGREGATION", "ALIGN", "BUCKETTIMESTAMP", "EMPTY",
 }
 
-// options reads options up to the first argument that is not one.
+// options reads options up to the first argument that is not one. Each is read into a copy of the
+// query, so that a repetition can be validated and then ignored.
 func (p *rangeParser) options() {
 	for p.skipEmpty(); p.more(); p.skipEmpty() {
 		i, q := indexOf(p.rest[0], rangeWords...), *p.q
@@ -70,6 +79,8 @@ func (p *rangeParser) option(q *Range, word string) {
 	case "ALIGN":
 		q.buckets.Align = p.alignment()
 	case "BUCKETTIMESTAMP":
+		// Each triple of words names the start, middle and end of a bucket: 0, 1 or 2 halves of its
+		// duration.
 		q.halves = int64(p.choice(errBucketTime, "-", "~", "+", "start", "mid", "end", "low", "mid", "high") % 3)
 	case "EMPTY":
 		q.empty = true
@@ -103,6 +114,8 @@ func (p *rangeParser) aggregators() (all []Aggregator) {
 	return all
 }
 
+// alignment reads the argument of ALIGN: a timestamp, or the name of an explicit bound of the
+// range.
 func (p *rangeParser) alignment() int64 {
 	switch {
 	case p.accept("-", "start"):

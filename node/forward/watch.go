@@ -16,6 +16,10 @@ import (
 // This file implements WATCH for one shard, whose primary may be another node. Only the primary at
 // the time of WATCH tracks changes to the keys. Whenever a change could have gone unnoticed, the
 // watch is broken: it counts as if a key had changed (Dirty), and EXEC aborts.
+//
+// A watch at another node is known there by a number, which f.watches records. With several shards,
+// the client's node also remembers the watched keys (noteWatched), to describe the watch to a
+// cross-shard transaction (watched.go).
 
 // Watch implements transport.Group. It registers the watch at the primary, which will run the
 // transaction. A change of primary breaks the watch, so that EXEC aborts.
@@ -50,7 +54,8 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
 		defer cancel()
 		created, err := f.call(ctx, to, SvcWatch, appendWatch(nil, held.number, db, keys))
-		// The primary drops its watches with the connection. A new one lacks the earlier keys.
+		// The primary drops its watches with the connection. If it has acknowledged this watch
+		// before and now reports it as newly created, the watch lacks the earlier keys.
 		if held.confirmed && (err != nil || len(created) > 0) && !planted.On(planted.DroppedWatchExtended) {
 			w.Break()
 		}

@@ -15,6 +15,11 @@ import (
 // A cross-shard transaction locks keys in its participating shards, which send their values (a
 // "loan"). It runs in a coordinating shard, which returns the new values in write-backs that unlock
 // the keys. Reads and blocked commands instead read and watch keys without locking them (a "look").
+//
+// The client's node drives the transaction. A lock's number is the index of the participant's log
+// entry that took it, and a write-back stores its values only if it names that number. If a lock
+// stays for too long, the participant recovers it: it asks whether the client's node is still at
+// work (askOurs), and otherwise fetches the write-back itself (svcOutcome).
 
 // These are the RPC services for cross-shard transactions, shown as "request -> response". The
 // client's node calls the shards' primaries, and the primaries call each other. The services
@@ -23,14 +28,17 @@ const (
 	// svcLend locks keys: shard, transaction, flags, keys, optional fields (see below) -> u8
 	// lockGranted and the loan; lockPending; or lockTooLarge, the size and the largest key's index.
 	svcLend byte = iota + 210
-	// svcLent sends a delayed result to the client's node: ID, shard, error code, loan -> nothing.
+	// svcLent sends the result that follows lockPending to the client's node: ID, shard, error
+	// code, loan -> nothing.
 	svcLent
 	// svcTakeBack writes back and unlocks: shard, ID, lock number, changed values, optional passOn
 	// -> nothing.
 	svcTakeBack
-	// svcOutcome gets a write-back: transaction, participant -> lock number, changed values.
+	// svcOutcome gets a write-back from the coordinating shard, and aborts the transaction if it
+	// has not run: transaction, participant -> lock number (0 if none is pending), changed values.
 	svcOutcome
-	// svcTicks reads a shard's logical clock: shard -> ticks.
+	// svcTicks reads the coordinating shard's logical clock, by which a transaction times out:
+	// shard -> ticks.
 	svcTicks
 	// svcAsk carries small requests: u8 type, arguments -> u8 1 for yes; nothing for tellReplies.
 	svcAsk
@@ -40,7 +48,8 @@ const (
 	svcLook
 	// svcUnchanged ends a look: its number, u8 1 to validate it -> u8 1 if no key has changed.
 	svcUnchanged
-	// svcTouched wakes a blocked command: look number, and the key if its turn has come -> nothing.
+	// svcTouched wakes a blocked command: look number, and the key if the command's turn has come
+	// among those that wait for its elements -> nothing.
 	svcTouched
 	// svcChunk transfers part of a large message; see chunks.go.
 	svcChunk
@@ -60,7 +69,7 @@ const (
 	askOurs     byte = iota // ID: is this node still driving the transaction?
 	askWaits                // ID, shard: is the lock request queued, or its result being sent?
 	askOpen                 // ID, shard, lock number: does the shard hold this lock?
-	tellReplies             // ID, shard, replies: see replies.go
+	tellReplies             // ID, shard, replies: a write-back was applied; see replies.go
 )
 
 // serving holds the lock requests and watches of other nodes.
@@ -91,6 +100,8 @@ func (l *Coordinator) Offer() {
 		svcAsk: l.serveAsk, svcLook: l.serveLook, svcUnchanged: l.serveUnchanged, svcTouched: l.serveTouched, svcChunk: l.serveChunk,
 	} {
 		l.n.Mux().Handle(svc, func(ctx context.Context, from string, req []byte) ([]byte, error) {
+			// Other messages may be too large for one RPC. open reassembles such a request from its
+			// chunks, and seal splits such a response.
 			if svc == svcChunk {
 				return serve(ctx, from, &reader{wire.Reader{Rest: req}})
 			}
@@ -173,6 +184,8 @@ func (s *serving) waiting(node string, of lockID) *queued {
 	return s.queues[remoteLockID{node, of}]
 }
 
+// serveTakeBack implements svcTakeBack. An abort (number 0) also cancels the sender's request for
+// the lock, if that is still queued.
 func (l *Coordinator) serveTakeBack(_ context.Context, from string, r *reader) ([]byte, error) {
 	group, id, number := r.group(), r.text(), r.Number()
 	changed := r.values()
@@ -215,7 +228,9 @@ func takeBackRequest(group uint32, id string, number uint64, changed []fsm.HeldK
 	return appendValues(appendNumber(wire.AppendBytes(appendGroup(nil, group), id), number), changed)
 }
 
-// passOn follows a request of svcTakeBack that the receiver should send to the shard's primary.
+// passOn follows a request of svcTakeBack that the receiver should send to the shard's primary. A
+// coordinating shard that cannot reach that primary uses the client's node as a relay, because that
+// has reached both shards.
 const passOn byte = 1
 
 // outcome asks the coordinating shard for a participant's pending write-back. This aborts the
@@ -287,7 +302,8 @@ func (l *Coordinator) serveAsk(_ context.Context, from string, r *reader) ([]byt
 	return nil, errMalformed
 }
 
-// isOpen reports whether a shard still holds a lock. A majority confirms a positive answer.
+// isOpen reports whether a shard still holds a lock, which means that it has not applied the
+// write-back. A majority confirms a positive answer.
 func (l *Coordinator) isOpen(group uint32, id string, number uint64) (bool, error) {
 	if g := l.n.Led(group); g != nil {
 		return isOpen(g, id, number)

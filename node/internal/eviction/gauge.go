@@ -14,6 +14,10 @@ import (
 // much to evict. Eviction runs in rounds (coordinator.go): the node asks the primaries of its
 // shards for samples of their keys (a survey), and then orders some of them to evict. It starts
 // slightly below the limit, so that writes rarely have to wait.
+//
+// Commands wait while the node is over its limit (admission.go), and use exceeds and await for
+// that. During a long eviction, as after maxmemory was lowered, writes may exceed the limit by an
+// "allowance", so that clients are not blocked until it ends (allowance.go).
 
 // These constants are divisors of the memory limit.
 const (
@@ -45,7 +49,9 @@ const (
 type Gauge struct {
 	// Shared is whether maxmemory limits the node instead of each shard.
 	Shared atomic.Bool
-	// Settings is the revision of the shared settings that the node has applied.
+	// Settings is the revision of the cluster-wide settings, which include maxmemory, that the node
+	// has applied. It is sent along with the limit, so that other nodes can tell if that is
+	// outdated.
 	Settings atomic.Uint64
 
 	n         *core.Core
@@ -89,7 +95,7 @@ func (g *Gauge) Limit() (bytes int64, settings uint64) {
 }
 
 // Usage returns the memory usage of all local replicas except one, and whether any of those has
-// evictable keys.
+// evictable keys. A shard omits itself to find out how much of the limit the others leave to it.
 func (g *Gauge) Usage(without uint32) (bytes int64, evictable bool) {
 	for id, r := range g.n.Groups() {
 		if id != without {
@@ -118,8 +124,9 @@ func (g *Gauge) state() (s state) {
 
 func (s state) margin() int64 { return s.limit / marginShare }
 
-// deficit returns how many bytes should be evicted. It is zero until half the margin is used, so that
-// each round is worthwhile.
+// deficit returns how many bytes should be evicted: the excess, plus what is freed ahead of need
+// for the margin and the writes in progress. It is zero until half the margin is used, so that each
+// round is worthwhile.
 func (g *Gauge) deficit(s state) int64 {
 	ahead := min(s.margin()+min(g.demand.Load(), s.limit/demandShare), g.mostAhead.Load())
 	bytes := s.excess + ahead
@@ -150,11 +157,13 @@ func (g *Gauge) stalled() time.Duration {
 	return 0
 }
 
-// Stuck reports whether the shards with evictable keys have not freed any memory for some time.
+// Stuck reports whether the shards with evictable keys have not freed any memory for some time. A
+// shard without evictable keys then no longer counts on them, and refuses writes beyond the limit.
 func (g *Gauge) Stuck() bool { return g.stalled() >= stuckAfter }
 
-// Exhausted reports whether the node has run out of evictable keys since it was last within its limit,
-// and under which revision of the shared settings.
+// Exhausted reports whether the node has run out of evictable keys since it was last within its
+// limit, and under which revision of the shared settings. The node must then ask the primaries on
+// other nodes to refuse writes to its shards (placement/memory_shares.go).
 func (g *Gauge) Exhausted() (settings uint64, ok bool) {
 	if at := g.exhausted.Load(); at != nil {
 		return *at, true
@@ -162,7 +171,8 @@ func (g *Gauge) Exhausted() (settings uint64, ok bool) {
 	return 0, false
 }
 
-// record notes the result of the last round, and reports whether another one is needed.
+// record updates the allowance, Exhausted and the time of the last progress after a round that has
+// freed the given bytes. It reports whether another round is needed.
 func (g *Gauge) record(s state, freed int64) (needed bool) {
 	g.allowance.update(s.excess, freed, s.margin())
 	if s.excess <= 0 {
@@ -178,8 +188,9 @@ func (g *Gauge) record(s state, freed int64) (needed bool) {
 	return needed
 }
 
-// exceeds reports whether the node exceeds its limit by over the allowed bytes and can evict, unless
-// that has been stalled for the timeout. It starts the eviction.
+// exceeds reports whether a command should wait for eviction, and starts the eviction if necessary.
+// A command waits if the node is more than the allowed bytes over its limit, and waiting can help:
+// there are evictable keys, eviction is not paused, and it has not been stalled for the timeout.
 func (g *Gauge) exceeds(allowed int64, timeout time.Duration) bool {
 	s := g.state()
 	if !s.evictable {

@@ -59,7 +59,8 @@ type settledGroups struct {
 	ready   map[string]time.Time // Since when each ticket for empty slots has been open.
 }
 
-// readyFor returns how long this node has seen a ticket for empty slots open.
+// readyFor returns how long this node has seen a ticket for empty slots open. No migration in the
+// map tells whether such a ticket is still needed, so it counts as abandoned after idleFor.
 func (t *settledGroups) readyFor(ticket string) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -156,8 +157,9 @@ func (mvs *Moves) ReconcileSlots(m *slots.Map) {
 	}
 }
 
-// tend updates a shard's slot ownership, deletes leftover keys and starts its migrations. It
-// reports whether no work remains.
+// tend updates a shard's slot ownership, deletes leftover keys, starts its migrations, and removes
+// the shard if it is no longer needed (dissolve). It reports whether no work remains, which also
+// requires that no import is open and no slots are sealed for handover to another shard.
 func (mvs *Moves) tend(m *slots.Map, g *store.Group, group uint32) (done bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), tendFor)
 	defer cancel()

@@ -27,16 +27,18 @@ import (
 // Offline recovery, as in "quorate recover", would interrupt the survivor's other shards, and the
 // control group would have to be told anyway.
 //
-// The abandoned nodes may return, possibly two of three replicas at once. With their old map, they
-// would serve stale data. A process therefore serves as a leader only after it has seen the newest
-// map once. In a normal start, that costs only the control group's election. However, a shard whose
-// nodes have all restarted is available only if the control group has a majority.
+// The nodes with the lost replicas may return, possibly two of three at once. With their old map,
+// they would serve stale data. A process therefore serves as a leader only after it has seen the
+// newest map once. In a normal start, that costs only the control group's election. However, a
+// shard whose nodes have all restarted is available only if the control group has a majority.
 
 // regrouping is the node's state for shard recovery.
 type regrouping struct {
 	heard atomic.Bool // Whether this process has seen a confirmed newest map.
 }
 
+// offerRegrouping registers the service that describes this node's replicas to the node that plans
+// a recovery.
 func (p *Placement) offerRegrouping() {
 	p.n.Mux.Handle(core.SvcRegroup, func(context.Context, string, []byte) ([]byte, error) { return json.Marshal(p.copies()) })
 }

@@ -206,7 +206,7 @@ func DatabasesOf(m *fsm.Machine) map[int]DatabaseFigures {
 }
 
 // DatabasesElsewhere returns the key statistics of the plain-mode shards without a local replica,
-// from the leaders that respond.
+// from the leaders that respond. INFO adds them to the local ones, to describe the whole server.
 func (st *Status) DatabasesElsewhere(ctx context.Context) (all []map[int]DatabaseFigures) {
 	m := st.n.Map()
 	missing := st.files.RemoteShards(m, slices.Collect(maps.Values(st.n.Groups())))
@@ -286,9 +286,9 @@ func (st *Status) newestMap(ctx context.Context) (m *slots.Map, confirmed string
 	return st.n.Map(), "no"
 }
 
-// asOneServer adjusts the node states for plain mode. There, every node has a replica of the first
-// shard, whose leader is the primary. A drained node keeps that replica, without a vote, for its
-// own clients.
+// asOneServer adjusts the node states for plain mode, in which clients see a single Redis server
+// instead of a cluster. There, every node has a replica of the first shard, whose leader is the
+// primary. A drained node keeps that replica, without a vote, for its own clients.
 func (s *State) asOneServer(m *slots.Map) {
 	first := slices.IndexFunc(s.Groups, func(g GroupState) bool { return g.ID == core.PlainGroup })
 	for i := range s.Nodes {
