@@ -21,6 +21,12 @@ import (
 // A capture's stream is an ordinary key with two hidden keys in its slot: a mark that holds the
 // definition, and its capture.Position. The mark decides whether a key is such a stream, because the
 // shard's copy of the catalog may be ahead of its keys or behind them.
+//
+// Commands must check whether their keys are such streams, so the shard keeps an index of the marks
+// in memory (captureState.streams). The keyspace reports each change to a mark, however it comes
+// about. Its name is then listed as stale, until reindex runs at the end of the operation.
+//
+// With several regions, a secondary region only receives the streams. Records is false there.
 
 // positionOwner owns the positions in keyspace.Aside.
 const positionOwner = 0x637572736f7273 // "cursors"
@@ -41,7 +47,9 @@ func parseStreamMark(name []byte) (watchedKey, bool) {
 	return watchedKey{int(binary.BigEndian.Uint32(rest[owner:])), string(rest[owner+db:])}, true
 }
 
-// StreamAt returns the capture whose stream has the given key, or nil.
+// StreamAt returns the capture whose stream has the given key, or nil. If a cross-shard transaction
+// has brought the key here from another shard, the definition has come with it
+// (capture_transfer.go). Otherwise, the index has the answer, unless it is stale.
 func (c Captures) StreamAt(db int, key []byte) *catalog.Capture {
 	switch b := c.m.KeyLoans.step; {
 	case b.has(db, key):
@@ -55,10 +63,13 @@ func (c Captures) StreamAt(db int, key []byte) *catalog.Capture {
 // captureStreams creates, fills and deletes the streams of a shard.
 type captureStreams struct{ Captures }
 
+// observe makes the keyspace list each mark that is added, changed or deleted as stale.
 func (s captureStreams) observe() {
 	s.m.ks.ObserveOwner(catalogOwner, func(name []byte) { s.stale = append(s.stale, string(name)) })
 }
 
+// mark reads a stream's definition from its mark, bypassing the index. It returns nil if there is
+// no valid one.
 func (s captureStreams) mark(db int, key []byte) *catalog.Capture {
 	r := wire.Reader{Rest: hiddenKeys{s.m}.get(streamMetadata(catalogOwner, db, key))}
 	if len(r.Rest) == 0 {
@@ -87,7 +98,9 @@ func (s captureStreams) reindex() {
 		if s.streams[k] = s.mark(k.db, []byte(k.key)); s.streams[k] == nil {
 			delete(s.streams, k)
 		} else if old == nil && !s.Records() {
-			exports{s.m}.markChanged(k, false) // The stream may have arrived before its mark.
+			// The stream may have arrived before its mark, and been passed on as an ordinary key to
+			// Redis replicas, which must not have it (feed_withheld.go).
+			exports{s.m}.markChanged(k, false)
 		}
 	}
 	s.listNames()
@@ -96,6 +109,8 @@ func (s captureStreams) reindex() {
 	s.stale = nil
 }
 
+// listNames rebuilds the list of stream names, with which a command's arguments are compared before
+// its keys are looked up (capture_guard.go).
 func (s captureStreams) listNames() {
 	s.streamNames = nil
 	for k := range s.streams {
@@ -103,7 +118,8 @@ func (s captureStreams) listNames() {
 	}
 }
 
-// release drops the index if it is empty, so that inUse can become false.
+// release drops the index if it is empty, so that inUse can become false. The shard then skips all
+// work for captures.
 func (s captureStreams) release() {
 	if len(s.streams) == 0 {
 		s.streams = nil
@@ -171,9 +187,11 @@ func (s captureStreams) delete(match func(*catalog.Capture) bool) {
 	}
 }
 
-// retireIDs keeps later streams from using the IDs of one that is about to be deleted. The log's time
-// cannot ensure that: it stands still after a clock has jumped back, and differs between shards. The
-// slot's last fencing token can, because it only rises and follows the slot everywhere.
+// retireIDs keeps later streams from using the entry IDs of one that is about to be deleted. IDs
+// begin with a time, but the log's time cannot ensure that: it stands still after a clock has
+// jumped back, and differs between shards. The slot's last fencing token can, because it only rises
+// and follows the slot everywhere. It is the counter from which leases get their tokens
+// (cmd_lease.go), and also stands for a time. retireIDs raises it past the stream's last ID.
 func (s captureStreams) retireIDs(def *catalog.Capture) {
 	e := s.m.ks.DB(def.DB).Find(def.Slot(), []byte(def.Name))
 	if e != nil && e.Kind() == keyspace.KindStream && s.Records() {
@@ -181,7 +199,8 @@ func (s captureStreams) retireIDs(def *catalog.Capture) {
 	}
 }
 
-// unusedTime returns a time above those in the retired IDs of a slot.
+// unusedTime returns a time above those in the retired IDs of a slot. A stream's IDs start no lower
+// than that when it begins a new epoch (capture_deliver.go).
 func (s captureStreams) unusedTime(slot uint16) uint64 {
 	return uint64(s.m.Leases().lastToken(slot) / tokensPerMillisecond)
 }
@@ -197,7 +216,8 @@ func (s captureStreams) announce(class byte, event string, db int, key []byte) {
 	m.notify(class, event, db, key)
 }
 
-// survive keeps the streams of a database while flush empties it.
+// survive keeps the streams of a database while flush empties it. The captures still exist after
+// FLUSHDB, and record the flush for their readers.
 func (s captureStreams) survive(db int, flush func()) {
 	ks, streams := s.m.ks, s.where(func(def *catalog.Capture) bool { return def.DB == db })
 	values := make([]*keyspace.Value, len(streams))
@@ -217,7 +237,8 @@ func (s captureStreams) survive(db int, flush func()) {
 	s.replaced(db)
 }
 
-// copyTo copies the streams and their hidden keys to an empty machine.
+// copyTo copies the streams and their hidden keys to an empty machine. That machine is to replace
+// this one with other data, but keeps the captures (Machine.Successor).
 func (s captureStreams) copyTo(next *Machine) {
 	for _, def := range s.where(func(*catalog.Capture) bool { return true }) {
 		clone := func(db int, key []byte) {

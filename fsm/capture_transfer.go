@@ -14,6 +14,10 @@ import (
 // The sender therefore attaches a vector, which identifies the changes that are still undelivered,
 // and the receiver's later changes wait for those.
 //
+// Each shard queues a capture's undelivered changes in an outbox. If changes are lost, the capture
+// begins a new epoch, and a reset entry in the stream tells its readers. A vector is valid only
+// within its epoch.
+//
 // This file has what captures add to keys that pass between shards. In a cross-shard transaction,
 // the participants lock their keys and send them to a coordinating shard, which runs the commands
 // and returns the new values in write-backs. That shard records the whole transaction, and the
@@ -36,7 +40,10 @@ func (c Captures) vectors() (b []byte) {
 	return b
 }
 
-// hearVectors merges the result of another shard's vectors.
+// hearVectors takes what vectors has returned in another shard, and makes this shard's later
+// changes wait for the changes that it names. A vector of a later epoch moves the outbox to that
+// epoch, and one of an earlier epoch is ignored. If a vector names changes of this shard that the
+// outbox has never had, they were lost, and a new epoch begins.
 func (c Captures) hearVectors(b []byte) {
 	for r := (wire.Reader{Rest: b}); len(r.Rest) > 0; {
 		sc, epoch, v := c.byID(r.Number()), capture.Epoch(r.Number()), capture.ReadVector(&r)
@@ -53,10 +60,15 @@ func (c Captures) hearNotes(keys []HeldKey) {
 	}
 }
 
-// annotate adds the notes to locked keys.
+// annotate adds the notes to the keys that a participant is about to send (lent). offers says for
+// each key how much of its value is sent.
 //
-// The facts are the definition of each capture stream, and the state of each stand-in that might
-// expire at the coordinating shard. A stand-in is sent in place of a value that is not needed.
+// The facts are what the coordinating shard cannot tell from the keys themselves:
+//
+//   - The definition of each key that is a capture's stream, so that the restrictions on such
+//     streams apply there too (capture_guard.go).
+//   - The real state of each stand-in that might expire there, so that the recorded expiry
+//     describes the real value. A stand-in is sent in place of a value that is not needed.
 func (c Captures) annotate(lent *Loan, offers []Offer) {
 	var facts []byte
 	for i, h := range lent.Keys {
@@ -82,7 +94,8 @@ func (c Captures) annotate(lent *Loan, offers []Offer) {
 	}
 }
 
-// borrowed reads the notes of all participants, before their transaction runs.
+// borrowed reads the notes of all participants at the coordinating shard, before their transaction
+// runs. b.loans has the keys that each of them has sent.
 func (c Captures) borrowed(b *runningTx) {
 	for i := range b.loans {
 		c.hearNotes(b.loans[i].Keys)
@@ -92,6 +105,7 @@ func (c Captures) borrowed(b *runningTx) {
 	}
 }
 
+// readFacts decodes the facts of annotate, and attaches each to its key.
 func (b *runningTx) readFacts(r wire.Reader) {
 	for len(r.Rest) > 0 {
 		switch k := b.keys[watchedKey{int(r.Number()), string(r.Bytes())}]; {
@@ -118,8 +132,10 @@ func (b *runningTx) original(db int, key []byte) *capture.State {
 	return nil
 }
 
-// returning records a transaction while its keys are still here, including those that extractKeys
-// is about to expire.
+// returning records a transaction's changes at the coordinating shard. It must run before
+// extractKeys moves the participants' keys into the write-backs, because recording reads their
+// values. extractKeys returns a key that has expired by now as deleted, so that expiry is recorded
+// here too.
 func (c Captures) returning(b *runningTx) {
 	m := c.m
 	for _, k := range b.order {
@@ -133,7 +149,8 @@ func (c Captures) returning(b *runningTx) {
 	c.record()
 }
 
-// appendVectors adds the note to each write-back that changes a key.
+// appendVectors adds the vectors to each write-back that changes a key, so that the participant's
+// later changes are delivered after the transaction's.
 func (c Captures) appendVectors(b *runningTx, back [][]HeldKey) {
 	v := c.vectors()
 	for i := range back {
@@ -151,7 +168,8 @@ func (c Captures) defersFieldExpiry(db int, key []byte) bool {
 	return c.m.KeyLoans.lentEntry(db, string(key)) && (c.m.runs.Has(rules.Delegation) || c.matching(db, key) != 0)
 }
 
-// unlocking resumes the expiry of such fields.
+// unlocking resumes the expiry of such fields when the keys in lo are unlocked. Expiry has set
+// their hashes aside (parked them), and Unpark returns those to the expiry index.
 func (c Captures) unlocking(lo *lockSet) {
 	for _, k := range lo.keys {
 		key := []byte(k.key)
@@ -162,7 +180,9 @@ func (c Captures) unlocking(lo *lockSet) {
 	}
 }
 
-// appendCaptures adds the catalog and the vectors to the last batches of a migration.
+// appendCaptures adds the catalog and the vectors to the last batches of a migration, which are
+// sent once the slots accept no more writes. The catalog defines the captures. The receiving
+// shard's copy may be outdated, and it must know them all to record the changes to its new keys.
 func (o *Outgoing) appendCaptures(dst []byte) []byte {
 	if !o.sealed || o.m.catalog.Version == 0 || planted.On(planted.MigrationWithoutCatalog) {
 		return dst

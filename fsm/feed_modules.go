@@ -107,8 +107,8 @@ func (x exports) links(db int, key []byte) [][]byte {
 }
 
 // noteLinks requires a full synchronization of Redis replicas if a key has a link into another
-// shard that is not among the old ones. The two ends arrive in separate streams, and Redis drops a
-// link that it uses between them.
+// shard that is not among the old ones. Each shard exports its own end of the rule, so the two
+// arrive separately. If Redis uses the rule while it has only one end, it drops the link.
 func (x exports) noteLinks(db int, key []byte, old [][]byte) {
 	for _, other := range x.links(db, key) {
 		isOld := slices.ContainsFunc(old, func(k []byte) bool { return bytes.Equal(k, other) })
@@ -120,6 +120,8 @@ func (x exports) noteLinks(db int, key []byte, old [][]byte) {
 	}
 }
 
+// translateRestore exports RESTORE with its payload converted to the format of Redis's module. It
+// returns false if the payload is invalid, or its type has no keyspace.RedisCodec.
 func (f *feed) translateRestore(db int, args [][]byte) bool {
 	if t := keyspace.ObjectTypeByID(rdb.DumpedModuleID(args[3])); t == nil || t.Redis == nil {
 		return false

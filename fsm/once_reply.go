@@ -29,6 +29,8 @@ type onceReply struct {
 func newOnceReply(c *frame, proto int) *onceReply {
 	r := &onceReply{Writer: resp.Writer{Proto: proto}, bounded: c.Rules().Has(rules.BoundedReplies)}
 	if client := c.Writer; r.bounded {
+		// The writer asks this before it allocates a large buffer. client.Discard is set on a
+		// replica that has no client for the reply.
 		r.Room = func(bytes int64) bool {
 			r.huge = true
 			return !client.Discard && (client.Room == nil || client.Room(2*bytes)) // passTo copies it.
@@ -46,7 +48,9 @@ func (r *onceReply) passTo(client *resp.Writer) {
 	client.Errors += r.Errors
 }
 
-// kept returns what is stored for a retry.
+// kept returns what is stored for a retry: the RESP version and the reply or, above maxOnceReply,
+// onceLong and its length. Above onceHuge, even the length is left out, because a replica that has
+// stopped building the reply does not know it.
 func (r *onceReply) kept() []byte {
 	switch {
 	case r.huge || r.bounded && len(r.Buf) > onceHuge:

@@ -17,6 +17,9 @@ import (
 // Once a script of the batch must run again, every replica skips the rest. Those operations get the
 // status Skipped.
 //
+// A batch (Unit) holds consecutive operations of one client, each a command or a transaction. The
+// client's node retries those that have not run, in their original order.
+//
 // Two alternatives were rejected. Ending a batch after each script costs one commit per script,
 // even when all its keys are here. Running the batch as one transaction would let a later command
 // take an element that Redis hands to a blocked client first.
@@ -27,7 +30,9 @@ type Order uint8
 const (
 	// Unordered batches run all their operations.
 	Unordered Order = iota
-	// StopOnWants stops after an operation that requests keys or answers: see Result.Wants.
+	// StopOnWants stops after an operation that must run again with something that it has lacked
+	// (Result.Wants): keys that it does not name, or the reply to a command that its script has
+	// called and that the shard cannot answer alone, such as PUBSUB.
 	StopOnWants
 	// StopOnRetry also stops after a script that is not cached, and before an operation whose slot has
 	// left the shard.
@@ -59,7 +64,10 @@ func beginOrdered(c *frame) {
 	}
 }
 
-// stopsAt reports whether a batch that runs as a read ends after an operation with this result.
+// stopsAt reports whether a batch that runs as a read ends after an operation with this result. A
+// batch without writes normally runs that way: on one replica, without a log entry, and thus
+// without an #ordered line. The loop that runs it (read.go) asks stopsAt instead, and leaves the
+// remaining operations to another call.
 func (o Order) stopsAt(r Result) bool {
 	return o == StopOnRetry && r.Retryable() || o == StopOnWants && r.Wants != nil
 }
@@ -71,6 +79,8 @@ func Skip(ops []Op, reply *resp.Writer) {
 	}
 }
 
+// skip answers an operation without running it. A reply that is already known (Op.Raw) needs no
+// retry. Any other operation gets an error, which the client sees only if nothing retries it.
 func skip(op *Op, reply *resp.Writer) Result {
 	if op.Raw != nil {
 		reply.Raw(op.Raw)
@@ -97,12 +107,20 @@ func reachesKeys(c *Command, args [][]byte) bool {
 func (o *Op) ReadsByScript() bool { return o.has(isReadOnlyScript) }
 
 // StopsUnit reports whether all replicas skip the rest of an ordered batch if the operation must
-// run again. That is true of scripts that may write, of writes to linked keys, and of transactions
-// with one.
+// run again. If so, the sender can put further operations behind it in the same batch.
+//
+// That is true of scripts that may write, of commands that may write to linked keys, and of
+// transactions with either. A linked key is named by a value instead of an argument, like the time
+// series in which TS.ADD updates an aggregate (linked_keys.go). It may be in another shard.
 func (o *Op) StopsUnit() bool { return o.runsScript() || o.has(mayChangeLinks) }
 
 // ServedSteps returns how many operations at the beginning of a batch have all their keys in slots
-// that the shard serves. It returns 0 for a misrouted batch.
+// that the shard serves. It returns 0 for a misrouted batch, whose sender has missed that the
+// server was split into shards.
+//
+// Outside cluster mode, the store runs only these operations of a StopOnRetry batch, and skips the
+// rest. Otherwise, later operations would run here before the one whose slot has left is retried at
+// its new shard.
 func (tr *Transfer) ServedSteps(u *Unit) int {
 	if tr.Misrouted(u) {
 		return 0
@@ -120,8 +138,11 @@ func (tr *Transfer) ServedSteps(u *Unit) int {
 	return len(u.Ops)
 }
 
-// CanEndAfter reports whether the operations after index i have had no effect, so that their replies
-// can be dropped.
+// CanEndAfter reports whether the operations after index i have had no effect, so that their
+// replies can be dropped. That is false if one of them has written, or has blocked.
+//
+// The client's node asks this when operation i needs a retry. If the result is true, it ends the
+// batch there and runs the later operations afterwards, so that they see the effect of the retry.
 func (u *Unit) CanEndAfter(i int) bool {
 	if u.Waiter != nil && u.Waiter.Blocked() {
 		return false

@@ -21,8 +21,13 @@ import (
 // This file assigns transaction tags (pieces.Bond). If an operation writes several slots, their
 // deltas get a common tag, so that other regions apply them atomically (region_bundles.go). All
 // such operations of an entry share one tag, except that those with a flush share a second one. A
-// cross-shard transaction has its own. That tag is sent with the write-backs, which return the
-// changed keys to the participating shards, because those create their deltas only then.
+// cross-shard transaction has its own. A tag has an ID and the number of its slots (Parts), which
+// tells the receiver how many deltas to wait for.
+//
+// In a cross-shard transaction, each participating shard (a lender) locks its keys and transfers
+// them (as a Loan) to a coordinating shard. That shard runs the commands, commits, and returns the
+// changed keys to each participant in a write-back. The participants create their deltas only then,
+// so the tag is sent with the write-backs.
 //
 // The end of the file implements notes, which carry such metadata among transferred keys.
 
@@ -97,6 +102,8 @@ func (one slotEffect) appendTag(bonds []pieces.Bond, entry, flushes pieces.Bond)
 const tagName = "bond"
 
 // bindTx gives one tag to a cross-shard transaction's effects in this shard and to its write-backs.
+// It runs at the coordinating shard, which counts the changed slots of all shards. changed[i] is
+// the write-back for the participant of b.loans[i], and gets the tag as a note.
 func (r Region) bindTx(b *runningTx, changed [][]HeldKey) {
 	e, slots := &r.m.region.effects, map[uint16]bool{}
 	for _, keys := range changed {
@@ -130,6 +137,8 @@ func addChangedSlots(slots map[uint16]bool, changed []HeldKey) {
 			slots[hashslot.Of(h.Key)] = true
 		}
 	}
+	// Besides values, a write-back may have commands for the participant to run
+	// (lending_commands.go).
 	for _, note := range notesIn(changed, commandsName) {
 		_, commands := splitCommands(note)
 		eachSent(commands, func(c *sentCommand) {
@@ -142,13 +151,17 @@ func addChangedSlots(slots map[uint16]bool, changed []HeldKey) {
 	}
 }
 
-// bindWriteBack tags the effects from an index on, which are those of a write-back. Other regions
-// wait for exactly the slots that the commit has counted, so one without an effect gets an empty
-// change.
+// bindWriteBack runs at a participant that has just applied the write-back changed. It gives the
+// transaction's tag to the resulting effects, which are those from an index on.
+//
+// Other regions wait for one tagged delta from each slot that bindTx has counted, so exactly those
+// slots must get the tag. A counted slot may have no effect, for example if a command in the
+// write-back has changed nothing. It then gets an empty change, or replication would stall.
 func (r Region) bindWriteBack(from int, changed []HeldKey) {
 	e := &r.m.region.effects
 	for _, text := range notesIn(changed, tagName) {
 		bond, counted := pieces.ReadBond(&wire.Reader{Rest: text}), map[uint16]bool{}
+		// Below this feature level, a write-back has only values, and all its effects get the tag.
 		if !r.m.runs.Has(rules.Delegation) {
 			bind(e.all[from:], bond)
 			continue
@@ -161,6 +174,8 @@ func (r Region) bindWriteBack(from int, changed []HeldKey) {
 			}
 		}
 		for _, slot := range slices.Sorted(maps.Keys(missing)) {
+			// This is the empty change: it records a hidden key that is named only by the slot's
+			// hash tag, so that the slot gets a delta although no client's key has changed.
 			r.noteAside([]byte("{" + hashslot.Tag(slot) + "}"))
 		}
 		for i := from; i < len(e.all); i++ {
@@ -195,8 +210,9 @@ func unbindFlushes(all []pieces.Piece) {
 	}
 }
 
-// noteFor returns a note: named metadata for or from the participant of lo, encoded as a hidden key
-// that is not locked.
+// noteFor returns a note: named metadata for or from the participant that has transferred the keys
+// in lo. It is encoded as one more key, which is hidden, is not locked, and has the slot of the
+// first of those keys.
 func noteFor(lo *Loan, name string, text []byte) HeldKey {
 	value := keyspace.NewRawString(text)
 	return HeldKey{DB: keyspace.Aside, Key: metadataKey(nil, hashslot.Of(lo.Keys[0].Key), name), Value: rdb.AppendWholeDump(nil, &value)}

@@ -60,14 +60,16 @@ func (rs *requirements) addEffect(args [][]byte) {
 	cmd := table.find(args)
 	switch {
 	case cmd == nil || isInternal(cmd) || cmd.LaterOption(args, rules.First) != nil:
+		// Only Quorate understands it, which is what the zero Requirement says.
 	case cmd.Name == "HPEXPIREAT" || cmd.Name == "HPERSIST":
 		r.FieldExpiry = true
 	case cmd.Level == rules.JSON && jsonModule.Provides(cmd.Name):
 		r.Module = jsonModule.Name
 	case cmd.Level > rules.First || cmd.Newer():
+		// Likewise, only Quorate understands it.
 	case !strings.HasPrefix(nameOf(cmd), "RESTORE"): // Includes RESTORE-ASKING, not FUNCTION RESTORE.
 		return
-	default:
+	default: // Redis knows RESTORE, so the payload decides.
 		id := rdb.DumpedModuleID(args[3])
 		t := keyspace.ObjectTypeByID(id)
 		if t != nil {
@@ -89,8 +91,9 @@ func (rs *requirements) addEffect(args [][]byte) {
 	*rs = append(*rs, r)
 }
 
-// admit passes the part's requirements to accept, and returns its first error. It is a separate
-// pass over the keys, because a refused replica retries every second, and encoding costs far more.
+// admit passes the requirements of one shard's part of an RDB file to accept, and returns its first
+// error. It is a separate pass over the keys, because a refused replica retries every second, and
+// encoding costs far more.
 func (p SnapshotPart) admit(accept func(Requirement) error) error {
 	var found requirements
 	if p.timed {

@@ -133,7 +133,7 @@ func (m placer) place(replicas int, progress func(group uint32) Progress, even b
 		return nil
 	}
 	arrange := m.balanceLeaders
-	if m.Placement == Dense {
+	if m.Placement == Dense { // This policy gathers the primaries on one node.
 		arrange = m.gatherLeaders
 	}
 	if ch := arrange(even); ch != nil || !even {
@@ -309,8 +309,10 @@ func (m *Map) LeaderWanted(g *Group) *Node {
 	return nil
 }
 
-// MasterOf returns the master that a node replicates, or nil if the node is a master. A replica
-// node that currently leads a shard with slots counts as a master.
+// MasterOf returns the master that a node replicates, or nil if the node is a master. These are the
+// roles of Redis Cluster, which commands such as CLUSTER NODES report. Node.Of is the configured
+// master, but the roles follow failovers: a replica node that currently leads a shard with slots
+// counts as a master.
 func (m *Map) MasterOf(n *Node) *Node {
 	if n.Of == "" {
 		return nil

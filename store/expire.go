@@ -133,7 +133,8 @@ func (e *expiry) sweepWaited() {
 	}
 }
 
-// sweeps reports whether an entry would delete expired keys.
+// sweeps reports whether an entry would delete expired keys. It would not while expiry is paused
+// (as by CLIENT PAUSE), or is suspended for replication between regions (fsm.Region.KeepsExpired).
 func (e *expiry) sweeps() bool { return !e.state.paused() && !e.state.region.keeps.Load() }
 
 func (e *expiry) overdue() (due bool) {

@@ -13,6 +13,13 @@ import (
 // for a key has some or all of its CRDT elements (cells), or a patch: commands to repeat on a
 // certain version. A merge combines them with the local state, "shows" the result to clients by
 // running ordinary commands, and stores the timestamps in the key's metadata (metadata.go).
+//
+// A key's metadata has a header (head), which can outlive the value that clients see. For example,
+// an expired key is at first only hidden, with its value set aside (parked), because another region
+// may have renewed it (expiry.go).
+//
+// mergeWhole can merge any record other than a patch, but loads every element of the key.
+// mergeDeadline and mergeCells avoid that cost for records that change only a part of it.
 
 // merger holds the context for merging one delta or slot copy from another region.
 type merger struct {
@@ -58,6 +65,7 @@ func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []
 			t.mergeWhole(k, rec)
 		}
 		if rec.kind != patchedKey && k.shows(keyspace.KindStream) {
+			// Apply what the other region's consumer groups have acknowledged.
 			for _, a := range rec.done {
 				k.acknowledge(a)
 			}
@@ -153,6 +161,9 @@ func (t *merger) mergeDeadline(k *key, rec *record) bool {
 // false, no element has changed, and the caller must use mergeWhole.
 func (t *merger) mergeCells(k *key, rec *record) bool {
 	times, _ := t.Times(k.head.times, rec.Times)
+	// The named elements suffice only for a visible collection that keeps its type. mixed means
+	// that the key also has hidden values of another type, and rec.state is the part of a stream
+	// that is not in its entries, such as its consumer groups.
 	if k.value == nil || k.head.is(mixed) || t.isExpired(times) && !t.showsExpired(k.value.Kind()) || k.shows(keyspace.KindString) || rec.state != nil ||
 		k.shows(keyspace.KindObject) ||
 		slices.ContainsFunc(rec.Cells, func(c cells.Cell) bool { return !k.shows(c.Kind) }) {

@@ -76,6 +76,8 @@ func (p *predictor) encodeDecimal(w *bitWriter, v float64) bool {
 }
 
 // decode reads a sample. The usual one, which has the previous interval and scale, takes one load.
+// An unchanged interval is the single bit 1, so the patterns below are that bit followed by the
+// value's code 0 or 10.
 func (p *predictor) decode(r *bitReader) Sample {
 	word := r.peek()
 	switch change := word << 3; {

@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// This file parses the commands that select time series by their labels. It follows Redis's parser,
+// including its quirks. The parser's field earlier selects the behaviour of older feature levels
+// (dialect.go), and its method applies ignores the repetition of an option, as Redis does.
+
 // A Kind is a command that selects series by label. The values are part of the wire format.
 type Kind byte
 
@@ -36,7 +40,9 @@ type Query struct {
 	groupBy      string // Empty without GROUPBY.
 	reducer      Aggregator
 
-	buckets map[ruleKeys]Rows // Nil except in the requests of Gather.
+	// buckets holds, for LATEST, the unfinished time buckets of compaction rules whose source is in
+	// another shard (query_latest.go). It is nil except in the requests of Gather.
+	buckets map[ruleKeys]Rows
 }
 
 // A filter compares a label with values. The empty value stands for a missing label.
@@ -46,7 +52,8 @@ type filter struct {
 	negated bool
 }
 
-// indexed reports whether all series that pass the filter have one of its values.
+// indexed reports whether all series that pass the filter have one of its values. The candidates
+// can then be looked up by label, so each query needs such a filter.
 func (f filter) indexed() bool { return !f.negated && !slices.Contains(f.values, "") }
 
 var queryKeywords = append([]string{"FILTER", "GROUPBY", "WITHLABELS", "SELECTED_LABELS", "EXCLUDEEMPTY"}, rangeWords...)
@@ -136,8 +143,10 @@ func (p *rangeParser) labelNames() []string {
 	return all
 }
 
-// keywordIsLabel reports whether the next keyword continues SELECTED_LABELS. In Redis, these words
-// always do. After the first label, they remain options where a program evidently means the option.
+// keywordIsLabel reports whether the next keyword is a label name that continues SELECTED_LABELS.
+// In Redis, LATEST, EMPTY and BUCKETTIMESTAMP always are. After the first label, they remain
+// options here where a program evidently means the option: if they are in upper case or, for the
+// last two, if they follow AGGREGATION.
 func (p *rangeParser) keywordIsLabel(first bool) bool {
 	i := indexOf(p.rest[0], "LATEST", "EMPTY", "BUCKETTIMESTAMP")
 	return i >= 0 && (first || !isUpper(p.rest[0]) && (i == 0 || p.q.aggregators == nil))

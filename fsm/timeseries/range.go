@@ -63,8 +63,9 @@ func (q *Range) Brief(s *Series) bool {
 	return j-i <= 2
 }
 
-// ScanSteps returns what a script pays for the chunks that Evaluate may read without returning their
-// samples.
+// ScanSteps returns the work, in steps, that is charged to a calling script for the chunks that
+// Evaluate may read without returning their samples. A step is one sample, but the total is at most
+// one step for every bytesPerStep bytes of the series.
 func (q *Range) ScanSteps(s *Series) int64 {
 	i, j := s.overlapping(q.from, q.to)
 	if !q.byValue && q.times == nil && q.aggregators == nil {
@@ -73,7 +74,7 @@ func (q *Range) ScanSteps(s *Series) int64 {
 	return min(int64(j-i)*chunkSamples, int64(s.MemUsage())/bytesPerStep)
 }
 
-// bytesPerStep gives the price of reading a whole series.
+// bytesPerStep converts the size of a series into the steps for reading all of it.
 const bytesPerStep = 64
 
 // Evaluate reads the range from a series.
@@ -117,7 +118,9 @@ func (q *Range) rejects(s Sample) bool {
 	return q.times != nil && !listed || q.byValue && !inside
 }
 
-// extent returns the times whose buckets may be reported.
+// extent returns the times whose buckets may be reported. The option EMPTY also reports buckets
+// without samples, but none before the first sample or after the last. Those are the samples of the
+// whole series or, at older feature levels and without TWA, of the requested range.
 func (q *Range) extent(r *reader, from int64) (lo, hi int64) {
 	lo, hi = from, q.to
 	if !q.empty {
@@ -147,6 +150,8 @@ func (q *Range) next(r *reader, lo, hi int64, dense bool) (int64, bool) {
 	return lo, lo <= hi
 }
 
+// aggregate appends one row for each bucket, with one value for each aggregator. A bucket is empty
+// if none of its samples counts for any aggregator, and is then reported only with EMPTY.
 func (q *Range) aggregate(rows *Rows, r *reader, from int64, budget *Budget) {
 	duration, dense := q.buckets.Duration, false
 	for lo, hi := q.extent(r, from); int64(len(rows.times)) < q.count && *budget >= 0; {

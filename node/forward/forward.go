@@ -356,6 +356,8 @@ func (f *Group) Do(u *fsm.Unit) error {
 			return nil
 		}
 		if u.Writes() {
+			// If this node has just ceased to be the primary, hold the write back. A client that
+			// uses a Sentinel is about to resend it to the new one, and it would run twice.
 			if waited, err := f.fw.awaitAnnouncement(u); waited {
 				return cmp.Or(err, store.ErrNotLeader) // Retry: the primary may have changed.
 			}
@@ -438,6 +440,10 @@ func (f *Group) CatchUp() error {
 }
 
 // forward runs a batch at another node and copies the results into u. It makes one attempt.
+//
+// The request carries two numbers, either of which may be 0. number identifies the wait of a
+// command that may block, so that the primary can send its result later. subscription identifies
+// this node's subscription to the primary's invalidations for CLIENT TRACKING.
 func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	if u.Tracked() {
 		if err := f.subscribe(to, subscriptionTTL/2); err != nil {
@@ -465,7 +471,7 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	} else {
 		err = forwardError(err)
 	}
-	if err == nil && a.rest > 0 {
+	if err == nil && a.rest > 0 { // Large replies arrive in chunks.
 		a.replies, err = f.fetchRest(to, a)
 		if errors.Is(err, store.ErrNoMemory) && u.Held != 0 && u.Borrowed() == nil && len(u.Ops) == 1 {
 			// The batch has run, but its reply does not fit into memory. Fail only the reply,
@@ -486,6 +492,7 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 		}
 		return err
 	}
+	// Invalidations that precede the replies must be processed first.
 	f.deliverUpTo(subscription, a.noticeMark, a.notifications, u)
 	if a.ran < 0 || a.ran > len(u.Ops) || !u.TakeResults(a.results, a.replies) || !u.TakeReplies(a.replies) {
 		return store.ErrUncertain

@@ -132,7 +132,8 @@ func (s *Shards) representative() *Group {
 // OutOfMemory implements transport.Group.
 func (s *Shards) OutOfMemory() bool { return slices.ContainsFunc(s.fw.groups(), (*Group).OutOfMemory) }
 
-// Short implements transport.Group.
+// Short implements transport.Group. It reports whether any shard must evict keys before a read,
+// which MakeRoom does.
 func (s *Shards) Short() bool { return slices.ContainsFunc(s.fw.groups(), (*Group).Short) }
 
 // MakeRoom implements transport.Group.
@@ -149,7 +150,8 @@ func (s *Shards) ScriptAccess(cmd *fsm.Command, args [][]byte) (a command.Access
 	return s.representative().ScriptAccess(cmd, args)
 }
 
-// WorthTrying implements transport.Group.
+// WorthTrying implements transport.Group. It reports whether a script should be tried as a read
+// before it is logged.
 func (s *Shards) WorthTrying(cmd *fsm.Command, args [][]byte) bool {
 	return s.representative().WorthTrying(cmd, args)
 }

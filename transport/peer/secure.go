@@ -54,8 +54,8 @@ func (m *Mux) certificate() (*tls.Certificate, *x509.CertPool) {
 
 var errNoCertificate = errors.New("this node has no certificate for links with TLS: set tls-cert-file, tls-key-file and tls-ca-cert-file")
 
-// bindingLabel is the TLS exporter label for the channel binding, which ties proofs to one TLS
-// session.
+// bindingLabel is the TLS exporter label for the channel binding. A node's proof that it knows the
+// shared secret (prove.go) covers the binding, and is therefore valid in only one TLS session.
 const bindingLabel = "EXPORTER-quorate-link"
 
 // secureConn is a TLS connection that closes without sending close_notify, which could block. The
@@ -110,6 +110,7 @@ func checkMember(chain []*x509.Certificate, cas *x509.CertPool, own *x509.Certif
 		return errors.New("no certificate was presented")
 	}
 	c := *chain[0]
+	// Verify rejects a critical extension that it does not know. mayServe checks this one.
 	c.UnhandledCriticalExtensions = slices.DeleteFunc(slices.Clone(c.UnhandledCriticalExtensions), oidCertType.Equal)
 	intermediates := x509.NewCertPool()
 	for _, i := range chain[1:] {
@@ -185,7 +186,8 @@ func mayServe(c *x509.Certificate) bool {
 	return true
 }
 
-// firstByte is a connection whose first byte has been read already.
+// firstByte is a connection whose first byte has been read already. The accepting end reads it to
+// tell a TLS connection from a plain one, and Read returns it again.
 type firstByte struct {
 	net.Conn
 	first []byte

@@ -137,7 +137,9 @@ func (o *outbox) signal(kind byte) {
 	o.signalLocked(kind, nil)
 }
 
-// pingWaited returns for how many ticks of the monitor a ping has had no answer.
+// pingWaited returns for how many ticks of the monitor a ping has had no answer. The monitor checks
+// each connection monitorTicks times per StallTimeout. It counts the ticks without progress in
+// c.quiet, and sends the ping at the first of them.
 func (c *outgoing) pingWaited() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

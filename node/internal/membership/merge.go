@@ -178,11 +178,13 @@ func (a *leftAhead) gone(ctx context.Context, n *core.Core) bool {
 func (rm *Removal) leaveWith(ctx context.Context, own []slots.Range) error {
 	rm.resetting.Store(true)
 	defer rm.resetting.Store(false)
+	// stay abandons the departure, and takes back the slots that were already unassigned.
 	stay := func(cause error) error {
 		ctx, cancel := context.WithTimeout(ctx, joins)
 		defer cancel()
 		return errors.Join(cause, rm.n.ReclaimFree(ctx, own))
 	}
+	// The steps below need the cluster's slot map, which the node may not have received yet.
 	hears, cancel := context.WithTimeout(ctx, core.ElectionWait)
 	core.Poll(hears, func() bool { return rm.n.Map().Cluster != "" || rm.n.Removed() || rm.n.Stopping() })
 	cancel()

@@ -252,7 +252,8 @@ func exists(shared, master string) bool {
 }
 
 // WroteBeside reports whether a server with a neighboring data directory wrote the RDB file that
-// starts with head. Such servers overwrite each other's RDB files, as Redis servers do.
+// starts with head. Such servers overwrite each other's RDB files, as Redis servers do. A save
+// therefore need not preserve the file, as it does one of unknown origin.
 func (fl *Files) WroteBeside(head []byte) bool {
 	wrote := fsm.FileNode(bytes.NewReader(head))
 	// A path with brackets matches nothing.
