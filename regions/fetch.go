@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -398,7 +399,19 @@ func (s *stream) wants(ctx context.Context, c *pieces.Copy) (before stamp.Stamp,
 	case s.writes && own.Of(life).Stamp > c.Vector.Of(life).Stamp:
 		return 0, false, errors.Join(errAhead, s.heartbeats.send(ctx, s.from, &heartbeat{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}}))
 	}
-	return own.Newest(), s.writes || c.Vector.Covers(own), nil
+	return own.Newest(), s.writes || prevails(c.Vector, own), nil
+}
+
+// prevails reports whether version v of a slot replaces the other one, or equals it, while no region
+// writes. The versions of a slot normally form a chain, and the later one prevails. They can diverge
+// if a region was restored from older files and wrote to the slot, if only by completing a
+// cross-shard transaction again. A slot cannot be merged, so the version with more writes prevails,
+// which loses the fewest. All regions must decide alike, or a new primary region would never start.
+func prevails(v, other stamp.Vector) bool {
+	if covers := v.Covers(other); covers || other.Covers(v) {
+		return covers
+	}
+	return cmp.Or(cmp.Compare(v.Writes(), other.Writes()), cmp.Compare(v.Newest(), other.Newest())) > 0
 }
 
 // copySlots fetches and commits some of the slots in needsCopy.

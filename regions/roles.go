@@ -210,12 +210,16 @@ func (r *Regions) hasForked(ctx context.Context, s *state) (bool, error) {
 }
 
 // activatePrimary lets a new primary region start writing, once no other region has, or can still
-// receive, writes that it lacks. On the first switch to several writers, all regions must have
-// identical data, and this step enables writing in all of them.
+// receive, writes that it lacks, except in a diverged slot whose local version prevails. On the first
+// switch to several writers, all regions must have identical data, and this step enables writing in
+// all of them.
 func (r *Regions) activatePrimary(ctx context.Context, s *state) error {
 	if !planted.On(planted.HeirDoesNotWait) {
 		if err := r.compare(ctx, s, func(mine, theirs stamp.Vector) bool {
-			return mine.Covers(theirs) && (!s.Switching() || len(theirs) == 0 || theirs.Covers(mine))
+			if s.Switching() {
+				return mine.Covers(theirs) && (len(theirs) == 0 || theirs.Covers(mine))
+			}
+			return mine.Covers(theirs) || !s.Merges && prevails(mine, theirs)
 		}); err != nil {
 			return err
 		}
