@@ -113,25 +113,27 @@ func watchesActiveActive(s *state, w *fsm.Watch) (free bool) {
 }
 
 // routeOfUnit returns the route of a batch's first n operations, which can run together because
-// they have the same route. An operation with the zero route can run anywhere. It joins its
-// neighbors, unless they must wait or are refused.
+// they have the same route. An operation with the zero route reads keys that the primary region of
+// the database writes. It joins its neighbors if they can run now, here or in that region. Any other
+// region might lack the client's own writes to those keys.
 func (ss *sessions) routeOfUnit(s *state, u *fsm.Unit) (r route, n int) {
+	joinable := func(r route) bool {
+		return !r.waits && r.refusal == "" && (r.to == 0 || r.to == s.ID || r.to == s.Home)
+	}
 	for n = range u.Ops {
 		switch next := ss.routeOf(s, &u.Ops[n], u.Nearby); {
-		case n == 0, r == route{} && !next.waits && next.refusal == "":
+		case n == 0, r == route{} && joinable(next):
 			r = next
-		case next != r && (next != route{} || r.waits || r.refusal != ""):
+		case next != r && (next != route{} || !joinable(r)):
 			return r, n
 		}
 	}
 	return r, len(u.Ops)
 }
 
-// run executes a batch according to its route. A local batch normally goes through afterOwnWrites,
+// run executes a batch according to its route. Every local batch goes through afterOwnWrites,
 // directly or in readLocally, so that it does not miss a write that was forwarded from this region
-// and acknowledged, but has not been replicated back yet. A batch with a linearizable read
-// (route.confirms) runs without that check. Its replies are discarded if the membership has
-// changed, and errPrimaryNotReady makes the caller route the batch again.
+// and acknowledged, but has not been replicated back yet.
 func (ss *sessions) run(s *state, local transport.Group, u *fsm.Unit, r route) error {
 	switch {
 	case r.refusal != "":
@@ -147,6 +149,13 @@ func (ss *sessions) run(s *state, local transport.Group, u *fsm.Unit, r route) e
 	case !r.confirms:
 		return ss.readLocally(s, u)
 	}
+	return ss.afterOwnWrites(s, u, func(part *fsm.Unit) error { return ss.readConfirmed(s, local, part) })
+}
+
+// readConfirmed runs a local batch with a linearizable read (route.confirms). Its replies are
+// discarded if the membership has changed, and errPrimaryNotReady makes the caller route the batch
+// again.
+func (ss *sessions) readConfirmed(s *state, local transport.Group, u *fsm.Unit) error {
 	mark := u.Mark()
 	err := readHere(local, u)
 	if err != nil || u.Waiter != nil && u.Waiter.Blocked() {

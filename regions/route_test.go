@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/regions/roster"
 )
 
@@ -85,6 +86,21 @@ func TestPipelineIsSplitWhereRouteChanges(t *testing.T) {
 		}
 		if r, n := ss.routeOfUnit(withPatterns(true), u); destination(r) != c.to || n != c.together {
 			t.Errorf("%s: got %s for %d commands, want %s for %d", c.pipeline, destination(r), n, c.to, c.together)
+		}
+	}
+}
+
+// TestReadDoesNotFollowNeighborToThirdRegion covers keys without a pattern. Only this region and
+// the primary region of the database are certain to have a client's writes to them.
+func TestReadDoesNotFollowNeighborToThirdRegion(t *testing.T) {
+	ss, s := newNode(t, nil, &fakeServer{}).sessions, withPatterns(false)
+	s.Homes = append(s.Homes, roster.KeyHome{Pattern: "far:*", Region: stamp.LifeOf(2, 1), Ready: true})
+	for key, together := range map[string]int{"lock:us:1": 2, "lock:1": 2, "far:1": 1} {
+		read, neighbor := operation("GET k"), operation("GET "+key)
+		for _, ops := range [][]fsm.Op{{read, neighbor}, {neighbor, read}} {
+			if _, n := ss.routeOfUnit(s, &fsm.Unit{Ops: ops}); n != together {
+				t.Errorf("%s, %s: %d commands run together, want %d", ops[0].Args[1], ops[1].Args[1], n, together)
+			}
 		}
 	}
 }

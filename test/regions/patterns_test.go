@@ -1,0 +1,30 @@
+package regions
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestOwnWritesBesideKeyPattern reads a pending write together with a key whose primary region is
+// the client's own. That key must not exempt the other one from the check for pending writes.
+func TestOwnWritesBesideKeyPattern(t *testing.T) {
+	t.Parallel()
+	const pending = "-TRYAGAIN This region has not yet received"
+	eu, us := pair(t, 1, 1)
+	us.await("REGIONS HOME lock:* us", "OK")
+	us.await("SET lock:1 mine", "OK")
+	c := us.client(0)
+	c.must("SET k old", "OK")
+
+	eu.gate.stalled.Store(true)
+	c.must("SET k new", "OK", "GET lock:1", "mine", "MGET lock:1 k", pending)
+	c.Send("GET", "lock:1")
+	c.send("GET k")
+	if first, second := c.receive(), c.receive(); first != "mine" || !strings.HasPrefix(second, pending) {
+		t.Errorf("the pipeline gets %q and %q", first, second)
+	}
+
+	eu.gate.stalled.Store(false)
+	eu.gate.drop()
+	us.await("MGET lock:1 k", "[mine new]")
+}
