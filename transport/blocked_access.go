@@ -21,8 +21,9 @@ import (
 // A blocked command may be served on another node, which does not know its user. Checking only the
 // reply would lose the element that a pop has already removed. Therefore:
 //
-//   - A change of users withdraws the commands that it forbids, before the change is acknowledged.
-//     A write that was already being served precedes the change, and keeps its reply.
+//   - A change of users withdraws the commands that it forbids. It waits for that before it is
+//     acknowledged, but at most for withdrawTimeout. A write that was already being served precedes
+//     the change, and keeps its reply.
 //   - A command is checked before each further attempt.
 //   - A read is checked again before its reply is sent.
 //

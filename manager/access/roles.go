@@ -74,7 +74,8 @@ const (
 	Admin         Management = "admin"
 )
 
-// Managements lists all levels, the least privileged first.
+// Managements lists all levels, the least privileged first. The order is only a ranking: a level
+// need not have all permissions of the earlier ones.
 var Managements = []Management{None, DBViewer, DBMember, ClusterViewer, ClusterMember, UserManager, Admin}
 
 var (

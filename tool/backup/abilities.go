@@ -115,7 +115,8 @@ func (a abilities) rebuilds(v *keyspace.Value) bool {
 }
 
 // payload returns the argument of RESTORE for a key. Quorate gets objects in its own layouts,
-// which it also reads below feature level 8.
+// which it also reads below feature level 8. A stream that remembers its idempotent producers needs
+// the form that keeps them, whatever the target.
 func (a abilities) payload(it *item) []byte {
 	if producersOf(&it.value) != nil {
 		return rdb.AppendWholeDump(nil, &it.value)
