@@ -41,7 +41,7 @@ func (d *Databases) number() int {
 	return d.early
 }
 
-// Say returns the operations that log this node's setting, or nil if it is already in effect. They
+// Say returns the operations that log this node's setting, or nil if it is already logged. They
 // must come first in the entry.
 func (d *Databases) Say() []Op {
 	if d.said == d.own {

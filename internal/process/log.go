@@ -60,7 +60,8 @@ func logLevel(name string) hclog.Level {
 }
 
 // electionMessages are the Raft library's log messages about an election. A single node elects
-// itself at every start, so they tell an operator nothing.
+// itself at every start, so they would clutter the log of the most common server without cluster
+// mode. They are omitted for any number of nodes in that mode.
 var electionMessages = []string{
 	"initial configuration", "entering follower state", "heartbeat timeout reached, starting election",
 	"Election timeout reached, restarting election", "entering candidate state", "pre-vote successful, starting election",

@@ -75,7 +75,7 @@ func (all snapshot) database(d *state.Database, start int64) (row, bool) {
 	}
 	sum.values[used] = sum.values[data]
 	if d.Wanted.Replicated {
-		sum.values[used] *= 2
+		sum.values[used] *= 2 // As in Redis Enterprise, which counts a primary and one replica.
 	}
 	sum.values[averageTTL] = withTTL / max(1, sum.values[expires])
 	return sum, len(shards) > 0

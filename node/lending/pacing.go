@@ -125,7 +125,8 @@ func copiedInPlace(loans []fsm.Loan, participants []part) (bytes int64) {
 }
 
 // A backlogTurn makes a node's transactions retry one at a time after errBacklog, in the order of
-// their arrival. The failed attempt has released its key locks, so waiting blocks no keys.
+// their arrival. A turn lasts at most longestHold, after which the next one begins beside it. The
+// failed attempt has released its key locks, so waiting blocks no keys.
 type backlogTurn struct {
 	l        *Coordinator
 	deadline time.Time

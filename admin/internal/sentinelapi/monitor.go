@@ -22,6 +22,11 @@ import (
 // A primary that crashes is replaced long before it would count as down. Its connections break, and
 // the election shows that a majority considers it down. So +sdown and +odown precede
 // +switch-master, as alerting tools expect. Neither is published after a planned handover.
+//
+// Two kinds of Sentinel share this code. One is embedded in every data node (Embedded), and takes
+// its verdicts from the slot map and the node timeout. The other is a standalone Sentinel (Process),
+// which has a Sentinel's configuration file and times its peers out by down-after-milliseconds. Only
+// that kind has the settings host and askEvery, so the code tests either to tell the two apart.
 
 const (
 	refreshInterval      = 100 * time.Millisecond
@@ -53,7 +58,7 @@ type peerStatus struct {
 	Priority int    `json:"priority,omitempty"` // replica-priority
 
 	Listened  bool  `json:"listened,omitempty"`   // A client subscribes to +switch-master.
-	DownAfter int64 `json:"down_after,omitempty"` // A Process's down-after-milliseconds.
+	DownAfter int64 `json:"down_after,omitempty"` // A standalone Sentinel's setting.
 }
 
 // watch monitors the nodes until ctx is done.
@@ -292,7 +297,7 @@ func (s *service) agreeLocked(m *slots.Map, master *slots.Node, set *serviceSett
 		votes++
 		for _, other := range s.peers {
 			if other.Down == s.master && other.down.IsZero() && (set.host == "" || other.node.Witness) {
-				// A Process does not count replicas.
+				// A standalone Sentinel counts only other Sentinels, which are witnesses.
 				votes++
 			}
 		}

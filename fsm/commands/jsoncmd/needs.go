@@ -12,8 +12,13 @@ import (
 // This file estimates the memory of JSON writes, so that one that would exhaust the process can be
 // refused in advance. A path such as $..a can match, and so change, many places in a document.
 //
-// A write to many matches allocates a multiple of its arguments. Counting the matches costs an extra
-// evaluation of the path, so that is skipped for short values, which the step budget bounds.
+// There are two estimates. needs covers what the document gains: a write to many matches stores its
+// arguments many times. rewrites covers the temporary memory for the changed parts of the document.
+//
+// Every JSON command has a budget of steps (jsonpath.Budget), and pays for each copy of a value with
+// some of them. The budget thus caps the copies, and needs applies the same cap. Counting the matches
+// costs an extra evaluation of the path, so that is skipped for short values, for which the cap is
+// low enough.
 
 const shortValue = 32
 
@@ -62,8 +67,9 @@ func copiedBytes(c *call.ReadCall, key, path []byte, values [][]byte, b *jsonpat
 	return (b.Spent() - before) * copiedBytesPerStep
 }
 
-// rewrites implements call.Command.Rewrites. Each match, and each member of a merge patch, may be
-// in a leaf of its own.
+// rewrites implements call.Command.Rewrites. A document is an immutable tree whose leaves are runs
+// of its text, and a change copies the leaf that it touches. The old leaves remain until the command
+// ends. At worst, each match, and each member of a merge patch, is in a leaf of its own.
 func rewrites(c *call.ReadCall) (size int64) {
 	const smallDocument, matchBytes = 256 << 10, 256
 	var b jsonpath.Budget

@@ -55,8 +55,8 @@ const (
 	SvcInto byte = 141
 	// SvcOwn makes a shard serve the slots that the map assigns to it: ownRequest -> nothing.
 	SvcOwn byte = 142
-	// SvcGive makes a shard give up empty slots: GiveRequest -> the slots that stay because they
-	// have keys, as JSON.
+	// SvcGive makes a shard give up slots without a migration: GiveRequest -> the slots that stay
+	// because they have keys, as JSON.
 	SvcGive byte = 143
 	// SvcAssigned reports pending slot assignments: nothing -> map version (8 bytes), then 1 if any
 	// are pending (1 byte).
