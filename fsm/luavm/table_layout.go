@@ -33,7 +33,7 @@ func (t *Table) place(key Value) link {
 		if !n.key.IsNil() && !n.key.IsNumber() {
 			t.unlink(at)
 		}
-		n.before, n.after = 0, 0 // resize leaves a value here even for a number key
+		n.before, n.after = 0, 0 // resize may have left a link here, even for a number key
 	} else {
 		free := t.takeFree()
 		if free == 0 {
@@ -116,8 +116,8 @@ func (t *Table) rehash(extra Value) {
 	t.resize(size, total-inArray)
 }
 
-// resize gives the table new parts and moves its entries there. Only growth is charged, because the
-// old parts are garbage at once.
+// resize gives the table new parts and moves its entries there. Only growth counts as memory,
+// because the old parts are garbage at once.
 func (t *Table) resize(elements, keys int) {
 	s, oldArray, oldNodes, oldFirst := t.heap, t.array, t.nodes, t.first
 	keys = ceilPow2(keys)

@@ -27,7 +27,7 @@ import (
 
 // Place holds the network location of a machine that creates or joins a cluster.
 type Place struct {
-	Address  string // For other machines. The default is the first routable address.
+	Address  string // For other machines. The default is the manager's own, or the first routable one.
 	External []string
 	Zone     string
 }
@@ -147,7 +147,7 @@ func checkPassword(password string) *state.Problem {
 	return nil
 }
 
-// hostname returns the machine's name.
+// hostname returns the machine's name, or the error's text if it is unknown.
 func hostname() string {
 	name, err := os.Hostname()
 	return cmp.Or(name, fmt.Sprint(err))

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// SetZone changes a machine's zone, and moves replicas of rack-aware databases that share a zone as
-// a result. It returns a warning for each database whose replicas have nowhere to move.
+// SetZone changes a machine's zone, and moves replicas of rack-aware databases that then share a
+// zone. It returns a warning for each database whose replicas have nowhere to move.
 func (q *Requests) SetZone(ctx context.Context, who string, id int, zone string) (warnings []string, err error) {
 	if problem := state.CheckZone(zone); problem != nil {
 		return nil, problem

@@ -58,6 +58,9 @@ func (w *draft) region() error {
 	case r.Name != "" && r.Of == "" && r.Secret == "":
 		r.Secret = rand.Text()
 	}
+	// A region refuses unauthenticated writes if the primary region has a password. Open lifts that,
+	// but only if the owner has explicitly asked for no password, in this request or an earlier one.
+	// Setting a password withdraws it.
 	w.Region.Open = w.Region.Name != "" && len(w.Passwords) == 0 && (w.noPassword || w.Region.Open)
 	return nil
 }

@@ -7,7 +7,7 @@ import "strings"
 type Status struct {
 	Name     string    `json:"name"`      // This region's name.
 	Role     string    `json:"role"`      // This region's role; see Row.
-	Home     string    `json:"home"`      // The primary region. Homes lists the keys that others write.
+	Home     string    `json:"home"`      // The primary region. Homes says who writes which keys.
 	Writes   int64     `json:"writes"`    // Writes that this region has, from all regions.
 	OnlyHere int64     `json:"only_here"` // writes that would be lost with this region; -1: not counted yet
 	Regions  []Row     `json:"regions"`   // This region comes first.

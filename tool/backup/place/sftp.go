@@ -17,7 +17,7 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// remote is the store for a directory on an SFTP server.
+// remote is the backend (store) for backups and log archives in a directory on an SFTP server.
 type remote struct {
 	login *login
 	path  string
@@ -122,7 +122,9 @@ func (w *watchedFile) Read(b []byte) (n int, err error) {
 			return nil
 		}
 		if err != nil {
-			n = 0 // Reader can start again only while it has returned nothing
+			// The file may have been replaced meanwhile. Reader (read.go) then starts again with the
+			// new one, but only if it has not passed on any bytes of the old one.
+			n = 0
 		}
 		return err
 	})

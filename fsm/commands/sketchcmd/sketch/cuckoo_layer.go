@@ -11,9 +11,9 @@ import (
 // stored as a one-byte fingerprint in one of two buckets. If both are full, other fingerprints move
 // to their alternate buckets.
 //
-// The item's hash decides which fingerprints move. Random numbers from the log entry would also
-// keep replicas equal, but replaying the command from an append-only file or in another region
-// would then give a different filter.
+// Which fingerprints move depends only on the item and the filter. Random numbers from the log
+// entry would also keep replicas equal, but replaying the command from an append-only file or in
+// another region would then give a different filter.
 
 const (
 	emptySlot = 0
