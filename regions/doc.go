@@ -32,8 +32,8 @@
 //     writing when all others have adopted its membership, and it has received everything that they
 //     had until then.
 //   - Until several regions have written, the states of a slot form a chain: of any two regions,
-//     one has all the writes of the other. Only a restore from older files can break that chain
-//     (see prevails). Active-active writing starts when all have the same state.
+//     one has all the writes of the other. A restore from older files or a promotion can break that
+//     chain (see prevails). Active-active writing starts when all have the same state.
 //   - Replicated data is committed together with its slot's version vector, and only if the shard
 //     still has the membership under which the data was fetched. A new primary therefore needs only
 //     the vectors to resume.

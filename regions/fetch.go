@@ -399,19 +399,37 @@ func (s *stream) wants(ctx context.Context, c *pieces.Copy) (before stamp.Stamp,
 	case s.writes && own.Of(life).Stamp > c.Vector.Of(life).Stamp:
 		return 0, false, errors.Join(errAhead, s.heartbeats.send(ctx, s.from, &heartbeat{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}}))
 	}
-	return own.Newest(), s.writes || prevails(c.Vector, own), nil
+	return own.Newest(), s.writes || s.state.prevails(c.Vector, own), nil
 }
 
 // prevails reports whether version v of a slot replaces the other one, or equals it, while no region
-// writes. The versions of a slot normally form a chain, and the later one prevails. They can diverge
-// if a region was restored from older files and wrote to the slot, if only by completing a
-// cross-shard transaction again. A slot cannot be merged, so the version with more writes prevails,
-// which loses the fewest. All regions must decide alike, or a new primary region would never start.
-func prevails(v, other stamp.Vector) bool {
+// writes. The versions of a slot normally form a chain, and the later one prevails. They diverge in
+// two cases:
+//
+//   - A region was restored from older files and wrote to the slot, if only by completing a
+//     cross-shard transaction again.
+//   - A promoted region did not know that another had joined, and so did not remove it. That one may
+//     return with writes of the removed primary region, which the promotion has given up.
+//
+// A slot cannot be merged, so the version with more writes prevails. Those of removed regions only
+// break a tie. All regions must decide alike, or a new primary region would never start.
+func (s *state) prevails(v, other stamp.Vector) bool {
 	if covers := v.Covers(other); covers || other.Covers(v) {
 		return covers
 	}
-	return cmp.Or(cmp.Compare(v.Writes(), other.Writes()), cmp.Compare(v.Newest(), other.Newest())) > 0
+	return cmp.Or(cmp.Compare(s.writesOfMembers(v), s.writesOfMembers(other)),
+		cmp.Compare(v.Writes(), other.Writes()), cmp.Compare(v.Newest(), other.Newest())) > 0
+}
+
+// writesOfMembers counts the writes in v by any incarnation of a region that has not been removed.
+func (s *state) writesOfMembers(v stamp.Vector) (n uint64) {
+	for _, seen := range v {
+		life := seen.Stamp.Life()
+		if slices.ContainsFunc(s.Members, func(m roster.Member) bool { return m.ID <= life && life <= m.Life }) {
+			n += seen.Writes
+		}
+	}
+	return n
 }
 
 // copySlots fetches and commits some of the slots in needsCopy.

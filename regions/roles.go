@@ -219,7 +219,7 @@ func (r *Regions) activatePrimary(ctx context.Context, s *state) error {
 			if s.Switching() {
 				return mine.Covers(theirs) && (len(theirs) == 0 || theirs.Covers(mine))
 			}
-			return mine.Covers(theirs) || !s.Merges && prevails(mine, theirs)
+			return mine.Covers(theirs) || !s.Merges && s.prevails(mine, theirs)
 		}); err != nil {
 			return err
 		}

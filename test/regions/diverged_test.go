@@ -1,6 +1,9 @@
 package regions
 
-import "testing"
+import (
+	"errors"
+	"testing"
+)
 
 // TestRestoredPrimaryHasDivergedSlots restores a primary region that then writes to slots in which
 // it has lost writes. Neither region's version of those slots includes the other's. The one with
@@ -25,4 +28,40 @@ func TestRestoredPrimaryHasDivergedSlots(t *testing.T) {
 	eu.await("MGET lost a b", "[2 2 restored]")
 	eu.await("INCR lost", "3")
 	equal(eu, us)
+}
+
+// TestSwitchoverAfterUnknownRegionReturns promotes a region that does not know that another one has
+// joined. That one is therefore not removed, and returns with writes that the promotion gave up.
+// They must not replace those that were acknowledged since.
+func TestSwitchoverAfterUnknownRegionReturns(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	ap := start(t, "ap", 1)
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(us.Terminate(0))
+	ap.await("REGIONS JOIN ap "+eu.gate.addr(), "OK")
+	eu.client(0).must("INCR k", "1", "INCR k", "2")
+	ap.await("GET k", "2")
+	must(eu.Terminate(0), ap.Terminate(0), us.Restart(0))
+	us.await("REGIONS PROMOTE", "us is the primary region")
+	us.await("SET k promoted", "OK")
+
+	us.gate.stalled.Store(true)
+	must(ap.Restart(0))
+	ap.shows("home=us")
+	c := us.client(0)
+	c.send("REGIONS HOME * ap")
+	ap.shows("home=ap")
+	us.gate.stalled.Store(false)
+	us.gate.drop()
+	if reply := c.receive(); reply != "OK" {
+		t.Fatal(reply)
+	}
+	ap.client(0).must("GET k", "promoted")
+	equal(us, ap)
 }
