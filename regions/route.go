@@ -113,15 +113,22 @@ func watchesActiveActive(s *state, w *fsm.Watch) (free bool) {
 }
 
 // routeOfUnit returns the route of a batch's first n operations, which can run together because
-// they have the same route. An operation with the zero route reads keys that the primary region of
-// the database writes. It joins its neighbors if they can run now, here or in that region. Any other
-// region might lack the client's own writes to those keys.
+// they have the same route. An operation with the zero route is a read. It joins its neighbors if
+// they can run now, in a region that cannot miss the client's own writes. This region always
+// qualifies. The primary region of the database does if it is ready, and the read is limited to the
+// keys that it names, which only that region writes.
 func (ss *sessions) routeOfUnit(s *state, u *fsm.Unit) (r route, n int) {
+	homeQualifies := s.Ready
 	joinable := func(r route) bool {
-		return !r.waits && r.refusal == "" && (r.to == 0 || r.to == s.ID || r.to == s.Home)
+		return !r.waits && r.refusal == "" && (r.to == 0 || r.to == s.ID || r.to == s.Home && homeQualifies)
 	}
 	for n = range u.Ops {
-		switch next := ss.routeOf(s, &u.Ops[n], u.Nearby); {
+		op := &u.Ops[n]
+		next := ss.routeOf(s, op, u.Nearby)
+		if next == (route{}) && mayReadUnnamedKeys(op) {
+			homeQualifies = false
+		}
+		switch {
 		case n == 0, r == route{} && joinable(next):
 			r = next
 		case next != r && (next != route{} || !joinable(r)):
@@ -129,6 +136,10 @@ func (ss *sessions) routeOfUnit(s *state, u *fsm.Unit) (r route, n int) {
 		}
 	}
 	return r, len(u.Ops)
+}
+
+func mayReadUnnamedKeys(op *fsm.Op) bool {
+	return op.Uses(func(int, []byte, fsm.Use) {}) != fsm.NamedKeys || anyCommand(op, runsScript)
 }
 
 // run executes a batch according to its route. Every local batch goes through afterOwnWrites,

@@ -104,3 +104,19 @@ func TestReadDoesNotFollowNeighborToThirdRegion(t *testing.T) {
 		}
 	}
 }
+
+// TestReadDoesNotFollowNeighborToLaggingPrimary covers the cases in which even the primary region
+// of the database may lack a client's writes.
+func TestReadDoesNotFollowNeighborToLaggingPrimary(t *testing.T) {
+	ss := newNode(t, nil, &fakeServer{}).sessions
+	for command, ready := range map[string]bool{"GET k": false, "DBSIZE": true, "SORT_RO k BY lock:us:*": true, "EVAL_RO return 1 k": true} {
+		s := withPatterns(false)
+		s.Ready = ready
+		read, neighbor := operation(command), operation("GET lock:1")
+		for _, ops := range [][]fsm.Op{{read, neighbor}, {neighbor, read}} {
+			if _, n := ss.routeOfUnit(s, &fsm.Unit{Ops: ops}); n != 1 {
+				t.Errorf("%s and %s run together", ops[0].Args, ops[1].Args)
+			}
+		}
+	}
+}

@@ -28,3 +28,23 @@ func TestOwnWritesBesideKeyPattern(t *testing.T) {
 	eu.gate.drop()
 	us.await("MGET lock:1 k", "[mine new]")
 }
+
+// TestPipelinedKeysSeesLocalWrite pipelines a read of all keys with a write that is forwarded. The
+// primary region of the database has not received the client's write to a local key yet.
+func TestPipelinedKeysSeesLocalWrite(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	us.await("REGIONS HOME lock:* us", "OK")
+	us.await("SET lock:1 mine", "OK")
+	eu.await("DBSIZE", "1")
+
+	us.gate.stalled.Store(true)
+	c := us.client(0)
+	c.must("DEL lock:1", "1")
+	c.Send("SET", "k", "v")
+	c.send("KEYS *")
+	// KEYS fails if the forwarded write is slow to be replicated back.
+	if first, second := c.receive(), c.receive(); first != "OK" || second != "[k]" && !strings.HasPrefix(second, "-TRYAGAIN") {
+		t.Errorf("the pipeline gets %q and %q", first, second)
+	}
+}
