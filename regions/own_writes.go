@@ -25,12 +25,16 @@ const errWritePending = "TRYAGAIN This region has not yet received an acknowledg
 // neededBy returns the marks that an operation of a batch needs before it may run in this region,
 // and how long it may wait for them. Clients that accept stale data, after READONLY (u.Nearby) or
 // in an active-active database (s.All), need marks only if they have made a pending write
-// themselves.
+// themselves. Keys that a pattern assigns to this region need none, whatever else is pending in
+// their slots, so they stay available while the other regions are unreachable.
 func (ss *sessions) neededBy(s *state, u *fsm.Unit, op *fsm.Op) (marks, time.Time) {
 	if op.Raw != nil || op.Internal() || op.Writes() && !u.ReadOnly {
 		return marks{}, time.Time{}
 	}
-	return ss.forwarder.pending.neededBy(op, u.Client, u.Nearby || s.All)
+	return ss.forwarder.pending.neededBy(op, u.Client, u.Nearby || s.All, func(key []byte) bool {
+		h := s.HomeOf(key)
+		return h != nil && h.Region == s.ID && h.Ready && !u.ReadOnly
+	})
 }
 
 // afterOwnWrites calls run for a batch, or for its first operations, unless they could miss a

@@ -106,12 +106,12 @@ func (p *pendingWrites) replace(before, after marks) {
 }
 
 // neededBy returns the marks that this region must have reached before it answers a read, and the
-// time until which the read may wait for them.
+// time until which the read may wait for them. upToDate exempts a key that the read names.
 //
 // Applications write on one connection and read on another, so a pending write protects the reads
 // of all connections. Connections that tolerate stale data are protected only if they made a
 // pending write themselves. The same applies to the keys that a script does not declare.
-func (p *pendingWrites) neededBy(op *fsm.Op, client int64, toleratesStale bool) (need marks, until time.Time) {
+func (p *pendingWrites) neededBy(op *fsm.Op, client int64, toleratesStale bool, upToDate func(key []byte) bool) (need marks, until time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, wrote := p.writers[client]
@@ -121,7 +121,7 @@ func (p *pendingWrites) neededBy(op *fsm.Op, client int64, toleratesStale bool) 
 	need.slots = map[uint16]stamp.Vector{}
 	reach := op.Uses(func(_ int, key []byte, _ fsm.Use) {
 		slot := hashslot.Of(key)
-		if v, pending := p.marks.slots[slot]; pending {
+		if v, pending := p.marks.slots[slot]; pending && !upToDate(key) {
 			need.slots[slot] = v
 		}
 	})

@@ -42,7 +42,7 @@ func TestReadsThatWaitForPendingWrite(t *testing.T) {
 		{"EVAL_RO return 1 b", other, false, false},
 	} {
 		op := operation(c.command)
-		if need, _ := p.neededBy(&op, c.client, c.toleratesStale); need.empty() == c.waits {
+		if need, _ := p.neededBy(&op, c.client, c.toleratesStale, func([]byte) bool { return false }); need.empty() == c.waits {
 			t.Errorf("%+v: waits for %v", c, need.slots)
 		}
 	}

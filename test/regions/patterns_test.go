@@ -48,3 +48,16 @@ func TestPipelinedKeysSeesLocalWrite(t *testing.T) {
 		t.Errorf("the pipeline gets %q and %q", first, second)
 	}
 }
+
+// TestPendingWriteSparesKeyWithPattern reads a key in its own primary region, while a write to
+// another key of its slot is pending. That read cannot miss the write.
+func TestPendingWriteSparesKeyWithPattern(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	us.await("REGIONS HOME lock:* us", "OK")
+	us.await("SET lock:{a} mine", "OK")
+	us.await("SET data:{a} old", "OK")
+
+	eu.gate.stalled.Store(true)
+	us.client(0).must("SET data:{a} new", "OK", "GET lock:{a}", "mine", "GET data:{a}", "-TRYAGAIN")
+}
