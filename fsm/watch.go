@@ -36,6 +36,9 @@ type Watch struct {
 	Looks bool
 	// Place, if set, is that of a waiting command among others: see wait_remote.go.
 	Place *Place
+	// InRegion holds the keys that are watched in this region, if the database has regions. Only the
+	// session uses it. Unlike keys, it includes those that another shard or node watches.
+	InRegion map[string]struct{}
 
 	waiter *Waiter // it has taken its place
 	dirty  bool

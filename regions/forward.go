@@ -139,7 +139,7 @@ func (t *forwarder) connect(ctx context.Context, s *state, id stamp.Life) (*link
 func (t *forwarder) watch(s *state, w *fsm.Watch, db int, keys [][]byte) {
 	l, begun := t.linkOf(w)
 	// A watch that already has local keys cannot continue remotely, and so fails.
-	if !begun && s.hasRegions() && !w.Any() {
+	if !begun && s.hasRegions() && !w.Any() && len(w.InRegion) == 0 {
 		id, _ := watchesAt(s, keys)
 		l, _ = t.connect(t.ctx, s, id)
 	}

@@ -76,7 +76,7 @@ func (r *Regions) serveWatch(g *inboundLink, request []byte) ([]byte, error) {
 	if g.watched != local { // The server has gained other nodes since the watch began.
 		return nil, errNotPrimary
 	}
-	if err := local.Watch(g.watch, int(db), keys); err != nil {
+	if err := watchHere(local, g.watch, int(db), keys); err != nil {
 		return nil, err
 	}
 	newest, err := vectorsOf(r.opt.Server, readAnywhere(s, named))

@@ -80,7 +80,7 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 		if len(s.Homes) == 0 {
 			return
 		}
-		for _, key := range ss.forwarder.keysOf(op.Watch) {
+		for _, key := range append(ss.forwarder.keysOf(op.Watch), watchedHere(op.Watch)...) {
 			visit(key)
 		}
 		op.Uses(func(db int, key []byte, _ fsm.Use) {
@@ -101,15 +101,32 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 	}
 	// Active-active keys are watched in this region, where another one cannot check them. Without
 	// an error, the transaction would be aborted on every retry.
-	if r.to != s.ID && op.Watch != nil && op.Watch.Any() && watchesActiveActive(s, op.Watch) {
+	if r.to != s.ID && slices.ContainsFunc(watchedHere(op.Watch), func(key []byte) bool { return isActiveActive(s, s.HomeOf(key)) }) {
 		r.refusal = errWatchHere
 	}
 	return r
 }
 
-func watchesActiveActive(s *state, w *fsm.Watch) (free bool) {
-	(&fsm.Op{Watch: w}).Uses(func(_ int, key []byte, _ fsm.Use) { free = free || isActiveActive(s, s.HomeOf(key)) })
-	return free
+// watchHere watches keys in this region's shards, and records them for watchedHere.
+func watchHere(local transport.Group, w *fsm.Watch, db int, keys [][]byte) error {
+	if w.InRegion == nil {
+		w.InRegion = map[string]struct{}{}
+	}
+	for _, key := range keys {
+		w.InRegion[string(key)] = struct{}{}
+	}
+	return local.Watch(w, db, keys)
+}
+
+// watchedHere returns the keys that w watches in this region. w may be nil.
+func watchedHere(w *fsm.Watch) (keys [][]byte) {
+	if w == nil {
+		return nil
+	}
+	for key := range w.InRegion {
+		keys = append(keys, []byte(key))
+	}
+	return keys
 }
 
 // routeOfUnit returns the route of a batch's first n operations, which can run together because

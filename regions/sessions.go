@@ -279,7 +279,7 @@ func (ss *sessions) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		here = at == s.ID
 	}
 	if here && !ss.forwarder.has(w) {
-		return ss.groups().Watch(w, db, keys)
+		return watchHere(ss.groups(), w, db, keys)
 	}
 	ss.forwarder.watch(s, w, db, keys)
 	return nil
