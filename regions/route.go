@@ -145,8 +145,9 @@ func (ss *sessions) routeOfUnit(s *state, u *fsm.Unit) (r route, n int) {
 		if next == (route{}) && mayReadUnnamedKeys(op) {
 			homeQualifies = false
 		}
+		blocks := u.Waiter != nil && n == len(u.Ops)-1 // It would be forwarded without the reads.
 		switch {
-		case n == 0, r == route{} && joinable(next):
+		case n == 0, r == route{} && joinable(next) && !blocks:
 			r = next
 		case next != r && (next != route{} || !joinable(r)):
 			return r, n

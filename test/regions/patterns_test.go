@@ -61,3 +61,19 @@ func TestPendingWriteSparesKeyWithPattern(t *testing.T) {
 	eu.gate.stalled.Store(true)
 	us.client(0).must("SET data:{a} new", "OK", "GET lock:{a}", "mine", "GET data:{a}", "-TRYAGAIN")
 }
+
+// TestReadBeforeForwardedBlockingPop pipelines a local read with a pop that must run in the primary
+// region. A blocking command is forwarded alone, and that region refuses a batch without its keys.
+func TestReadBeforeForwardedBlockingPop(t *testing.T) {
+	t.Parallel()
+	_, us := pair(t, 1, 1)
+	us.await("REGIONS HOME lock:* us", "OK")
+	us.await("RPUSH queue job", "1")
+	us.await("LLEN queue", "1")
+	c := us.client(0)
+	c.Send("LLEN", "queue")
+	c.send("BLPOP queue 0")
+	if first, second := c.receive(), c.receive(); first != "1" || second != "[queue job]" {
+		t.Errorf("the pipeline gets %q and %q", first, second)
+	}
+}
