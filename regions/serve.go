@@ -165,6 +165,11 @@ func (r *Regions) serveAsk(request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if q.Kind == pieces.Compare { // Every replication stream begins with it.
+		if err := r.checkSource(q.View); err != nil {
+			return nil, err
+		}
+	}
 	began := time.Now()
 	answer, err := askLocal(r.opt.Server)(r.ctx, binary.BigEndian.Uint16(request), request[2:])
 	if early := minPollTime - time.Since(began); err == nil && q.Wait && early > 0 {
@@ -173,6 +178,25 @@ func (r *Regions) serveAsk(request []byte) ([]byte, error) {
 		}
 	}
 	return answer, err
+}
+
+// checkSource returns an error if other regions must not replicate from this one under a view. A
+// restored primary region has their view until it starts a new incarnation. They still consider it
+// ready, and would replace their slots with its outdated ones.
+func (r *Regions) checkSource(view uint64) (err error) {
+	s := r.membership.now()
+	if !s.hasRegions() || s.standing.View != view {
+		s, err = r.membership.fresh()
+	}
+	switch {
+	case err != nil:
+		return err
+	case !s.hasRegions() || s.standing.View != view:
+		return errOtherView
+	case s.Restored && !s.Merges:
+		return errors.New("the primary region has lost writes, and must contact all regions before it recovers them")
+	}
+	return nil
 }
 
 // A joinRequest is sent by a server that wants to become a region.

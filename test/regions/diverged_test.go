@@ -2,6 +2,7 @@ package regions
 
 import (
 	"errors"
+	"strings"
 	"testing"
 )
 
@@ -64,4 +65,39 @@ func TestSwitchoverAfterUnknownRegionReturns(t *testing.T) {
 	}
 	ap.client(0).must("GET k", "promoted")
 	equal(us, ap)
+}
+
+// TestRestoredPrimaryDoesNotRevertSecondary restores a primary region that lacks only another
+// region's writes. It cannot start a new incarnation, because a third region is down.
+func TestRestoredPrimaryDoesNotRevertSecondary(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	ap := start(t, "ap", 1)
+	ap.await("REGIONS JOIN ap "+eu.gate.addr(), "OK")
+	ap.await("DBSIZE", "0")
+	putBack := eu.backUp()
+	us.await("REGIONS HOME * us", "OK")
+	us.await("SET k kept", "OK")
+	eu.await("REGIONS HOME * eu", "OK")
+	us.await("REGIONS CONFIRM 2 60000", "2")
+	if err := ap.Terminate(0); err != nil {
+		t.Fatal(err)
+	}
+
+	us.gate.stalled.Store(true) // Otherwise eu may fetch the slot first.
+	putBack()
+	c := us.client(0)
+	until(t, "us tries to replicate from eu", func() error {
+		c.must("GET k", "kept")
+		if status := c.reply("REGIONS"); !strings.Contains(status, "has lost writes") {
+			return errors.New(status)
+		}
+		return nil
+	})
+	us.gate.stalled.Store(false)
+	us.gate.drop()
+	eu.await("GET k", "kept")
+	eu.await("REGIONS PROMOTE", "eu is the primary region")
+	eu.await("APPEND k !", "5")
+	equal(eu, us)
 }
