@@ -264,8 +264,8 @@ func (l *KeyLoans) HidesWatched(w *Watch) bool {
 // committed time. A later primary with a slower clock could revive it, so the caller commits the
 // current time before it reports whether the watched keys are unchanged.
 func (l *KeyLoans) AheadOfTime(w *Watch) bool {
-	for k, expired := range w.keys {
-		if e := l.m.ks.DB(k.db).Find(hashslot.Of([]byte(k.key)), []byte(k.key)); expired && e != nil && e.ExpireAt() > l.m.now {
+	for k := range w.expired {
+		if e := l.m.ks.DB(k.db).Find(hashslot.Of([]byte(k.key)), []byte(k.key)); e != nil && e.ExpireAt() > l.m.now {
 			return true
 		}
 	}

@@ -45,7 +45,17 @@ type Watch struct {
 	// released is set from Unwatch until the next key is watched. A transaction may still be queued
 	// when its client's node is lost, and must not take the empty watch for an untouched one.
 	released bool
-	keys     map[watchedKey]bool // whether the key was there but expired when WATCH came
+	// keys changes only at the session's request, so the session may read it without the group's lock.
+	keys map[watchedKey]struct{}
+	// expired has the keys that existed but had expired when they were watched. Writes change it.
+	expired map[watchedKey]bool
+}
+
+func (w *Watch) noteExpired(k watchedKey) {
+	if w.expired == nil {
+		w.expired = map[watchedKey]bool{}
+	}
+	w.expired[k] = true
 }
 
 // Dirty reports whether a watched key was touched since it was watched, or is no longer watched.
@@ -74,10 +84,12 @@ func (wt *WaitingClients) Watch(w *Watch, db int, key []byte, now int64) {
 		return
 	}
 	if w.keys == nil {
-		w.keys, w.released = map[watchedKey]bool{}, false
+		w.keys, w.released = map[watchedKey]struct{}{}, false
 	}
-	e := wt.m.ks.DB(db).Find(hashslot.Of(key), key)
-	w.keys[k] = e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= now
+	w.keys[k] = struct{}{}
+	if e := wt.m.ks.DB(db).Find(hashslot.Of(key), key); e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= now {
+		w.noteExpired(k)
+	}
 	if wt.watches.keys == nil {
 		wt.watches.keys = map[watchedKey]map[*Watch]struct{}{}
 	}
@@ -99,7 +111,7 @@ func (wt *WaitingClients) Unwatch(w *Watch) {
 		}
 	}
 	w.released = !planted.On(planted.ReleasedWatchHolds) // First, so that Dirty stays true.
-	w.Of, w.Looks, w.Place, w.waiter, w.dirty, w.keys = nil, false, nil, nil, false, nil
+	w.Of, w.Looks, w.Place, w.waiter, w.dirty, w.keys, w.expired = nil, false, nil, nil, false, nil, nil
 }
 
 // BreakWatches marks every watch as touched.
@@ -133,9 +145,9 @@ func (wt *WaitingClients) WatchHolds(w *Watch, now int64) bool {
 	if w.Dirty() {
 		return false
 	}
-	for k, expired := range w.keys {
+	for k := range w.keys {
 		e := wt.m.ks.DB(k.db).Find(hashslot.Of([]byte(k.key)), []byte(k.key))
-		if e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= now && !expired {
+		if e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= now && !w.expired[k] {
 			return false
 		}
 	}
@@ -160,8 +172,8 @@ func (s *Watches) touchAs(k watchedKey, exists bool) {
 		if w.waiter != nil {
 			continue // it hears when it is its turn
 		}
-		if w.keys[k] && !exists {
-			w.keys[k] = false
+		if w.expired[k] && !exists {
+			delete(w.expired, k)
 		} else {
 			w.Break()
 		}
@@ -199,13 +211,13 @@ func (s *Watches) touchDB(db int, old, replaced *keyspace.DB, now int64) {
 		}
 		stale := after != nil && after.ExpireAt() != 0 && after.ExpireAt() <= now
 		for w := range ws {
-			switch expired := w.keys[k]; {
+			switch expired := w.expired[k]; {
 			case w.waiter != nil:
 			case expired && after == nil:
-				w.keys[k] = false
+				delete(w.expired, k)
 			case expired && stale:
 			case !expired && before == nil && stale:
-				w.keys[k] = true
+				w.noteExpired(k)
 			default:
 				w.Break()
 			}
