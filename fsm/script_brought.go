@@ -15,9 +15,9 @@ type BroughtScripts struct {
 	cache scriptCache
 }
 
-// Under a memory limit, EVAL may fill the cache up to evalShare times ordinaryFootprint, and SCRIPT
-// LOAD up to loadShare times. That footprint is enough for the scripts of an ordinary application.
-// EVAL gets less because it also works without the cache.
+// evalShare and loadShare limit how far EVAL and SCRIPT LOAD may fill the cache under a memory limit,
+// in multiples of ordinaryFootprint. That footprint is enough for the scripts of an ordinary
+// application. EVAL gets less because it also works without the cache.
 const evalShare, loadShare = 1, 2
 
 // add caches scripts in order, and returns false at the first one that does not fit. limited means

@@ -139,9 +139,9 @@ func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 	return nil, h.wanted() != nil
 }
 
-// A script that lacks keys of other shards continues without them, and could loop forever if it
-// lists and deletes keys until none are left. It is stopped after maxWantedCalls commands, and each
-// command on all keys counts as listingCalls of them.
+// listingCalls is the number of commands that one command on all keys counts as. A script that lacks
+// keys of other shards continues without them, and could loop forever if it lists and deletes keys
+// until none are left. It is therefore stopped after maxWantedCalls commands.
 const listingCalls = maxWantedCalls / 100
 
 // runAll runs a script's KEYS, SCAN, DBSIZE or RANDOMKEY, by combining this shard's keys with the

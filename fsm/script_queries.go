@@ -38,8 +38,8 @@ func (q *Query) key() []byte {
 	return key
 }
 
-// A Query is reported in the same list as the questions about all keys (script_listing.go). Such a
-// Question has two words: queryWord and the result of Query.key.
+// queryWord marks a Query in the list that also holds the questions about all keys
+// (script_listing.go). Such a Question has two words: queryWord and the result of Query.key.
 const queryWord = "#query"
 
 // Queries returns the calls of PUBSUB and COMMAND that an operation wants answered.

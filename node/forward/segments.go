@@ -60,10 +60,10 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error
 	})
 }
 
-// Unit.Window limits the length of a segment. After a retry has cut a segment short, the window
-// shrinks to the number of operations that ran. It doubles with each further segment, and is lifted
-// (0) above largestWindow. Skipped operations are logged again, so without a window a pipeline of n
-// scripts that all run twice would log n² of them.
+// largestWindow is the largest value of Unit.Window, which limits the length of a segment. After a
+// retry has cut a segment short, the window shrinks to the number of operations that ran. It doubles
+// with each further segment, and is lifted (0) above this value. Skipped operations are logged again,
+// so without a window a pipeline of n scripts that all run twice would log n² of them.
 const largestWindow = 1024
 
 // widened returns the window for the segment after one that was not cut short.

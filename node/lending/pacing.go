@@ -99,9 +99,9 @@ var errBacklog = errors.New("earlier transfers between shards are not complete")
 // longestBacklog limits the retries after errBacklog.
 const longestBacklog = 30 * time.Second
 
-// If the process has a memory limit, the values that its running transactions copy have a budget:
-// the free memory divided by copyBudgetDivisor. While they exceed it, a further transaction gets
-// errBacklog, unless it copies at most negligibleCopy bytes.
+// copyBudgetDivisor sets the budget for the values that running transactions copy, if the process has
+// a memory limit: the free memory divided by this number. While they exceed it, a further transaction
+// gets errBacklog, unless it copies at most negligibleCopy bytes.
 const copyBudgetDivisor, negligibleCopy = 32, 16 << 10
 
 // copiedInPlace returns the bytes that count toward that budget although they are not transferred.

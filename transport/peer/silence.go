@@ -101,9 +101,9 @@ func (m *Mux) DropIfSilent(nodeID, addr string) bool {
 // stuck. f must not block.
 func (m *Mux) OnStuck(f func()) { m.onStuck.Store(&f) }
 
-// A node reports stuck requests in two ways, because either may fail: with a kindStuck frame on the
-// existing connections (reportStuck), and with a call of serviceStuck on a new one
-// (reportStuckApart). The request and the response of serviceStuck are empty.
+// serviceStuck reports stuck requests on a new connection (reportStuckApart). Its request and response
+// are empty. A node also sends a kindStuck frame on the existing connections (reportStuck), because
+// either way may fail.
 const serviceStuck byte = 177
 
 // reportStuckApart uses a new connection, because the existing ones may be stuck in both directions.
