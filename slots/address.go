@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/rules"
 )
 
 // A node is identified by its ID, so it keeps its membership if its address changes. A node that
@@ -89,7 +91,7 @@ func (m *Map) Claims(n *Node) []Claim {
 
 // enter adds a node by the rules above. The node replaces at most one member, preferably the one
 // with its address. The slots in brings are assigned to the node's own shard.
-func (m *Map) enter(n *Node, brings []Range) (*Map, error) {
+func (m *Map) enter(n *Node, brings []Range, level rules.Level) (*Map, error) {
 	if m.Nodes[n.ID] != nil {
 		return nil, nil
 	}
@@ -113,6 +115,9 @@ func (m *Map) enter(n *Node, brings []Range) (*Map, error) {
 	next.joinedAt(joined.PeerAddr())
 	if place != nil {
 		next.replace(place.ID, n.ID)
+		if level.Has(rules.InheritedRoles) {
+			next.inheritRoles(place, &joined, brings != nil)
+		}
 	}
 	if brings != nil {
 		if err := next.give(n.ID, brings); err != nil {
@@ -120,6 +125,19 @@ func (m *Map) enter(n *Node, brings []Range) (*Map, error) {
 		}
 	}
 	return next, nil
+}
+
+// inheritRoles gives n the CLUSTER REPLICATE relationships of the member that it replaces. A node that
+// brings slots remains a master. It changes m, which must not be published yet.
+func (m *Map) inheritRoles(old, n *Node, bringsSlots bool) {
+	if m.Nodes[old.Of] != nil && !bringsSlots {
+		n.Of = old.Of
+	}
+	for _, other := range m.Nodes {
+		if other.Of == old.ID {
+			other.Of = n.ID
+		}
+	}
 }
 
 // Endpoint returns the host for client redirects, according to cluster-preferred-endpoint-type: the

@@ -2,6 +2,7 @@ package slots
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -62,6 +63,42 @@ func TestPlaces(t *testing.T) {
 			if got != want {
 				t.Errorf("level %d: %s %s, and not: %s (%v)", level, c.what, got, want, err)
 			}
+		}
+	}
+}
+
+// TestReplacementInheritsRoles replaces a master or its replica. The entry itself must carry the roles
+// over, because the new node knows them only from a probe, which may be outdated.
+func TestReplacementInheritsRoles(t *testing.T) {
+	for _, c := range []struct {
+		replaced string
+		level    rules.Level
+		want     map[string]string // Each node's master.
+	}{
+		{"replica", rules.InheritedRoles, map[string]string{"master": "", "new": "master"}},
+		{"master", rules.InheritedRoles, map[string]string{"new": "", "replica": "new"}},
+		{"replica", rules.InheritedRoles - 1, map[string]string{"master": "", "new": ""}},
+		{"master", rules.InheritedRoles - 1, map[string]string{"new": "", "replica": "master"}},
+	} {
+		m := NewMap()
+		m.Cluster, m.Level = "c", c.level
+		m.Nodes["master"] = &Node{ID: "master", Host: "10.0.0.1", PeerPort: 16379}
+		m.Nodes["replica"] = &Node{ID: "replica", Host: "10.0.0.2", PeerPort: 16379, Of: "master"}
+		m.Groups[1] = &Group{ID: 1, Members: []string{"master", "replica"}, Preferred: "master"}
+		m.Nodes[c.replaced].Failed = true
+		next, err := m.With(&Change{Version: c.level, Join: &Node{ID: "new", Host: m.Nodes[c.replaced].Host, PeerPort: 16379}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := map[string]string{}
+		for id, n := range next.Nodes {
+			got[id] = n.Of
+		}
+		if !maps.Equal(got, c.want) {
+			t.Errorf("level %d, %s replaced: the masters are %v, want %v", c.level, c.replaced, got, c.want)
+		}
+		if m.Nodes["replica"].Of != "master" {
+			t.Error("the published map has changed")
 		}
 	}
 }

@@ -244,7 +244,7 @@ func (m *Map) with(ch *Change) (*Map, error) {
 	case m.Cluster == "":
 		return nil, errors.New("the cluster is not formed yet")
 	case ch.Join != nil && max(ch.Version, m.Level).Has(rules.NodeAddresses): // who writes it may not know the newest level yet
-		return m.enter(ch.Join, ch.Slots)
+		return m.enter(ch.Join, ch.Slots, max(ch.Version, m.Level))
 	case ch.Join != nil:
 		return m.join(ch.Join)
 	case ch.Leader != nil:

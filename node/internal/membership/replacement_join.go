@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -126,7 +127,8 @@ func (r *Replacement) takePlace(ctx context.Context, call probeRequest) error {
 }
 
 // takeRole restores the CLUSTER REPLICATE relationships of the replaced node, both as a primary and
-// as a replica. The join entry does not carry them over.
+// as a replica. From rules.InheritedRoles on, the join entry does that. Below it, the only source is
+// the probe, whose sender may have had an outdated slot map.
 func (r *Replacement) takeRole(p probeTarget) {
 	ctx, cancel := context.WithTimeout(context.Background(), callsEnd)
 	defer cancel()
@@ -134,6 +136,9 @@ func (r *Replacement) takeRole(p probeTarget) {
 	m := r.n.Map()
 	if p.Node == "" || m.Nodes[p.Node] != nil {
 		return // No node was replaced.
+	}
+	if m.Level.Has(rules.InheritedRoles) {
+		return
 	}
 	follow := map[string]string{}
 	if m.Nodes[p.Of] != nil {
