@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -258,10 +259,19 @@ func runFamilies(ctx context.Context, o options, only string, out, progress io.W
 			fmt.Fprintf(w, "-\t\t\t\t\t%s\t%.50s\t%s\n", cases[i].family, command, refused[i])
 			continue
 		}
-		fmt.Fprintf(w, "%.2f\t%.0f\t%.0f\t%.2f\t%.2f\t%s\t%.50s\n", ratio(i), results[i][0].rate(), results[i][1].rate(),
-			results[i][0].cpu(), results[i][1].cpu(), cases[i].family, command)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%.50s\n", twoDigits(ratio(i)), twoDigits(results[i][0].rate()), twoDigits(results[i][1].rate()),
+			twoDigits(results[i][0].cpu()), twoDigits(results[i][1].cpu()), cases[i].family, command)
 	}
 	return w.Flush()
+}
+
+// twoDigits formats x with two significant digits, which is what short rounds can tell.
+func twoDigits(x float64) string {
+	if x <= 0 || math.IsNaN(x) || math.IsInf(x, 0) {
+		return "-"
+	}
+	last := int(math.Floor(math.Log10(x))) - 1 // The exponent of the last digit that is kept.
+	return strconv.FormatFloat(math.Round(x/math.Pow10(last))*math.Pow10(last), 'f', max(0, -last), 64)
 }
 
 // runFamily prepares the keys and measures, or returns the first error reply.
