@@ -449,6 +449,9 @@ func (s *stream) copySlots(ctx context.Context) error {
 	if len(a.Copies) == 0 {
 		return pieces.ErrForm
 	}
+	if err := s.checkRevert(ctx, a.Copies); err != nil {
+		return err
+	}
 	in, bytes := s.arrival(), 0
 	for i := range a.Copies {
 		c := &a.Copies[i]
@@ -483,6 +486,27 @@ func (s *stream) copySlots(ctx context.Context) error {
 	if failed := s.needsCopy.Without(&lacked); failed != (pieces.Slots{}) {
 		slot, _ := failed.First()
 		return fmt.Errorf("cannot accept the copy of slot %d: it is moving to another shard, or has a value that this release cannot read", slot)
+	}
+	return nil
+}
+
+// checkRevert returns an error if copies from the primary region lack local writes, unless that
+// region confirms that it is still ready. It may have been restored from files that were copied
+// while it was catching up. Those have the current view, so only a heartbeat reveals the loss.
+func (s *stream) checkRevert(ctx context.Context, copies []pieces.Copy) error {
+	reverts := func(c pieces.Copy) bool { return s.shared.Has(c.Slot) && !c.Vector.Covers(s.vector(c.Slot)) }
+	if !s.writes || s.state.Merges || !slices.ContainsFunc(copies, reverts) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+	defer cancel()
+	switch theirs, _, err := s.heartbeats.exchange(ctx, s.from, &heartbeat{}); {
+	case err != nil:
+		return err
+	case theirs.Roster.View() != s.state.standing.View:
+		return errOtherView
+	case !theirs.Roster.Ready:
+		return errAhead
 	}
 	return nil
 }

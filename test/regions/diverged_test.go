@@ -101,3 +101,34 @@ func TestRestoredPrimaryDoesNotRevertSecondary(t *testing.T) {
 	eu.await("APPEND k !", "5")
 	equal(eu, us)
 }
+
+// TestRestoredSuccessorDoesNotRevertSecondary restores the primary region from files that were
+// copied while it was still catching up. They have the current view, so the secondary region can
+// replicate from it before a heartbeat reveals the loss.
+func TestRestoredSuccessorDoesNotRevertSecondary(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	us.await("REGIONS HOME * us", "OK")
+	us.gate.shut(true)
+	us.await("SET k kept", "OK")
+	us.client(0).send("REGIONS HOME * eu")
+	eu.shows("role=heir")
+	putBack := eu.backUp()
+	us.gate.shut(false)
+	eu.await("GET k", "kept")
+	us.shows("role=copy", "eu.role=home")
+
+	us.gate.shut(true) // Otherwise eu may fetch the slot first.
+	putBack()
+	c := us.client(0)
+	until(t, "us tries to replicate from eu", func() error {
+		c.must("GET k", "kept")
+		if status := c.reply("REGIONS"); !strings.Contains(status, "has lost") {
+			return errors.New(status)
+		}
+		return nil
+	})
+	us.gate.shut(false)
+	eu.await("APPEND k !", "5")
+	equal(eu, us)
+}
