@@ -100,8 +100,10 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 		r.waits = true
 	}
 	// Active-active keys are watched in this region, where another one cannot check them. Without
-	// an error, the transaction would be aborted on every retry.
-	if r.to != s.ID && slices.ContainsFunc(watchedHere(op.Watch), func(key []byte) bool { return isActiveActive(s, s.HomeOf(key)) }) {
+	// an error, the transaction would be aborted on every retry. If a watched key has moved to
+	// another region since WATCH, a retry can succeed.
+	hasPrimary := func(key []byte) bool { return !isActiveActive(s, s.HomeOf(key)) }
+	if here := watchedHere(op.Watch); r.to != s.ID && len(here) > 0 && !slices.ContainsFunc(here, hasPrimary) {
 		r.refusal = errWatchHere
 	}
 	return r

@@ -44,3 +44,18 @@ func TestSecondWatchAfterSwitchover(t *testing.T) {
 		c.must("WATCH b", "OK", "MULTI", "OK", "SET b new", "QUEUED", "EXEC", "nil")
 	}
 }
+
+// TestWatchedKeyMovesToAnotherRegion assigns a watched key to another region before EXEC. The
+// transaction must be aborted and not refused, because a retry succeeds.
+func TestWatchedKeyMovesToAnotherRegion(t *testing.T) {
+	t.Parallel()
+	_, us := pair(t, 1, 1)
+	us.await("REGIONS HOME lock:* us", "OK")
+	us.await("REGIONS HOME cache:* ALL", "OK")
+	c := us.client(0)
+	c.must("WATCH cache:1 lock:1", "OK")
+	us.await("REGIONS HOME lock:* eu", "OK")
+	c.must("MULTI", "OK", "SET lock:1 new", "QUEUED", "EXEC", "nil")
+	c.insist("SET lock:1 old", "OK")
+	c.must("WATCH cache:1 lock:1", "OK", "MULTI", "OK", "SET lock:1 new", "QUEUED", "EXEC", "[OK]")
+}
