@@ -17,8 +17,14 @@ import (
 )
 
 // startMet starts nodes without configured peers and joins them with CLUSTER MEET.
-func startMet(t *testing.T, n int) *cluster {
-	c := startClusterWith(t, n, func(_ int, o *Options) { o.InitialNodes, o.NodeTimeout = nil, 700*time.Millisecond })
+func startMet(t *testing.T, n int) *cluster { return startMetAt(t, n, rules.Newest) }
+
+// startMetAt is like startMet for nodes that are limited to a feature level.
+func startMetAt(t *testing.T, n int, level rules.Level) *cluster {
+	c := startClusterWith(t, n, func(_ int, o *Options) {
+		o.InitialNodes, o.NodeTimeout = nil, 700*time.Millisecond
+		o.MaxLevel = func() rules.Level { return level }
+	})
 	c.wait("each is a cluster of one", func() bool { return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.Map().Cluster == "" }) })
 	for _, other := range c.nodes[1:] {
 		if err := meet(other, c.nodes[0].core.Options.Self.PeerAddr()); err != nil {

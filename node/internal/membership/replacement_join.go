@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
-	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -127,8 +126,9 @@ func (r *Replacement) takePlace(ctx context.Context, call probeRequest) error {
 }
 
 // takeRole restores the CLUSTER REPLICATE relationships of the replaced node, both as a primary and
-// as a replica. From rules.InheritedRoles on, the join entry does that. Below it, the only source is
-// the probe, whose sender may have had an outdated slot map.
+// as a replica, unless the join entry has done that (rules.InheritedRoles). The current level cannot
+// tell, because it may have risen since the join. The probe's sender may have had an outdated slot
+// map, so an inherited master takes precedence.
 func (r *Replacement) takeRole(p probeTarget) {
 	ctx, cancel := context.WithTimeout(context.Background(), callsEnd)
 	defer cancel()
@@ -137,11 +137,8 @@ func (r *Replacement) takeRole(p probeTarget) {
 	if p.Node == "" || m.Nodes[p.Node] != nil {
 		return // No node was replaced.
 	}
-	if m.Level.Has(rules.InheritedRoles) {
-		return
-	}
 	follow := map[string]string{}
-	if m.Nodes[p.Of] != nil {
+	if self := m.Nodes[r.n.ID()]; self != nil && self.Of == "" && m.Nodes[p.Of] != nil {
 		follow[r.n.ID()] = p.Of
 	}
 	for _, id := range m.NodeIDs() {
