@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/offline"
+	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -212,4 +213,50 @@ func TestRecoverFromTwo(t *testing.T) {
 	if here == 0 {
 		t.Error("nothing was there to be recovered")
 	}
+}
+
+// TestRecoverPlainWithLostShard recovers a plain server from a node that lacks one of its shards.
+// Plain mode has no command that assigns slots, so the recovery must make them available itself.
+func TestRecoverPlainWithLostShard(t *testing.T) {
+	t.Parallel()
+	c := startClusterWith(t, 5, func(_ int, o *Options) { o.Plain, o.InitialGroups = true, 1 })
+	c.wait("the cluster is complete", c.complete)
+	c.wait("two shards are requested", func() bool {
+		_, err := c.nodes[0].Slots.SetShards(t.Context(), 2, 0)
+		return err == nil || c.nodes[0].Map().Sharded()
+	})
+	survivor := -1
+	c.wait("a node knows the second shard, and has only the first", func() bool {
+		survivor = slices.IndexFunc(c.nodes, func(n *Node) bool {
+			m, groups := n.Map(), n.Groups()
+			if slots.Count(m.RangesOf(2)) != hashslot.Count/2 || slices.Contains(m.Groups[2].Members, n.ID()) || groups[slots.FirstGroup] == nil {
+				return false
+			}
+			moved := false
+			groups[slots.FirstGroup].View(func(machine *fsm.Machine) {
+				owned, _ := machine.Owned()
+				sealed, _ := machine.Transfer.Sealed()
+				moved = owned != nil && sealed == nil && !owned.Has(uint16(m.RangesOf(2)[0].First))
+			})
+			return moved
+		})
+		return survivor >= 0
+	})
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	r, err := c.recover(-1, survivor)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Lost == nil || r.Slots() != hashslot.Count {
+		t.Fatalf("the recovery reports %v as lost, and serves %d slots", r.Lost, r.Slots())
+	}
+	c.start(survivor)
+	key := []byte("{" + hashslot.Tag(uint16(r.Lost[0].First)) + "}k")
+	c.wait("a lost slot accepts writes", func() bool {
+		g, w := c.nodes[survivor].Groups()[slots.FirstGroup], &resp.Writer{Proto: 2}
+		set := fsm.Op{Cmd: commands["SET"], Args: [][]byte{[]byte("SET"), key, []byte("v")}}
+		return g != nil && g.Do(&fsm.Unit{Ops: []fsm.Op{set}, Reply: w}) == nil && string(w.Buf) == "+OK\r\n"
+	})
 }

@@ -143,7 +143,7 @@ func printRecovery(out io.Writer, r *offline.Recovery) {
 			written = g.Written.UTC().Format("2006-01-02 15:04:05.000 UTC")
 		}
 		served := rangesText(g.Slots, 3)
-		if !r.Cluster {
+		if !r.Cluster && len(r.Groups) == 1 {
 			served = "all"
 		}
 		fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%d of %d\t%s\n", g.Group, served, g.Keys, written, g.Here, g.Voters, g.Dir)
@@ -166,8 +166,11 @@ func printRecovery(out io.Writer, r *offline.Recovery) {
 		}
 	}
 	if r.Lost != nil {
-		fmt.Fprintf(out, "Slots %s: all keys are lost, because no replica is here. These slots stay unavailable until you assign them, empty, with CLUSTER ADDSLOTSRANGE.\n",
-			rangesText(r.Lost, 8))
+		after := "The server continues without these keys."
+		if r.Cluster {
+			after = "These slots stay unavailable until you assign them, empty, with CLUSTER ADDSLOTSRANGE."
+		}
+		fmt.Fprintf(out, "Slots %s: all keys are lost, because no replica is here. %s\n", rangesText(r.Lost, 8), after)
 	}
 	if at := r.Running(); at != nil {
 		fmt.Fprintf(out, "Still running: %s. Stop them first and pass their data with --add, or writes that only they have will be lost.\n", strings.Join(at, ", "))

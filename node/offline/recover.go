@@ -362,7 +362,9 @@ func (r *Recovery) load(ctx context.Context, g *RecoveredGroup) (err error) {
 	return nil
 }
 
-// assignSlots builds the new cluster's slot map, and records the lost slots.
+// assignSlots builds the new cluster's slot map, and records the lost slots. In cluster mode, they
+// remain unassigned until the operator decides. Plain mode has no command that assigns slots, so
+// its first surviving shard gets them, empty.
 func (r *Recovery) assignSlots() {
 	next := r.old.Clone()
 	next.Cluster, next.Moves, next.Gone, next.Supersedes = datadir.NewID(), nil, nil, r.old.SupersededBy(r.Node.ID)
@@ -385,7 +387,11 @@ func (r *Recovery) assignSlots() {
 	next.Epoch++
 	r.Lost = slots.RangesWhere(func(slot int) bool {
 		next.Slots[slot] = r.ownerOf(slot)
-		return next.Slots[slot] == 0 && r.old.Slots[slot] != 0
+		lost := next.Slots[slot] == 0 && r.old.Slots[slot] != 0
+		if lost && !r.Cluster {
+			next.Slots[slot] = r.Groups[0].Group
+		}
+		return lost
 	})
 	// An unclaimed map means that one node serves all slots by default, which must not apply to
 	// lost slots.
