@@ -81,7 +81,8 @@ func startNodes(network Network, dir, binary string, plan *Plan) (*Nodes, error)
 			host, _, _ := net.SplitHostPort(addr) // made by newNetwork
 			args = append(args, "--bind", host)   // by default the first release hears other nodes on the loopback interface only
 		} else {
-			args = append(args, "--quorate-compare-every", "2")
+			// The stored replies of ONCE must outlive the clock jumps of a run, each of up to an hour.
+			args = append(args, "--quorate-compare-every", "2", "--quorate-once-ttl", "604800")
 		}
 		if n.cluster {
 			args = append(args, "--cluster-enabled", "yes")
