@@ -8,9 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/offline"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
@@ -259,4 +261,33 @@ func TestRecoverPlainWithLostShard(t *testing.T) {
 		set := fsm.Op{Cmd: commands["SET"], Args: [][]byte{[]byte("SET"), key, []byte("v")}}
 		return g != nil && g.Do(&fsm.Unit{Ops: []fsm.Op{set}, Reply: w}) == nil && string(w.Buf) == "+OK\r\n"
 	})
+}
+
+// TestRecoverPlainNeedsFirstShard checks that a plain server is not recovered without its first
+// shard, because it could not answer any command for a key.
+func TestRecoverPlainNeedsFirstShard(t *testing.T) {
+	t.Parallel()
+	c := startClusterWith(t, 3, func(_ int, o *Options) { o.Plain, o.InitialGroups = true, 2 })
+	c.wait("the cluster is complete", c.complete)
+	c.wait("the node has data of the second shard", func() (has bool) {
+		if g := c.nodes[0].Groups()[2]; g != nil {
+			g.View(func(m *fsm.Machine) { has = m.Index() > 0 })
+		}
+		return has
+	})
+	dir := c.opts[0].Dir
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	id, err := datadir.ReadIdentity(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	delete(id.Groups, slots.FirstGroup)
+	if err := errors.Join(id.Save(), os.RemoveAll(datadir.GroupDir(dir, slots.FirstGroup))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.recover(-1, 0); err == nil || !strings.Contains(err.Error(), "data of shard 1") {
+		t.Fatalf("the recovery returns %v, want a refusal that names shard 1", err)
+	}
 }

@@ -165,6 +165,10 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 	if err := r.checkMajorityLost(control); err != nil {
 		return r, err
 	}
+	if !r.Cluster && r.Groups[0].Group != slots.FirstGroup {
+		return r, errors.New("none of these nodes has data of shard 1, without which a server in plain mode cannot run: " +
+			`pass another node's data with --add, or save the remaining keys with "quorate log export"`)
+	}
 	for i := range r.Groups {
 		if err := r.load(ctx, &r.Groups[i]); err != nil {
 			return r, err
@@ -364,7 +368,7 @@ func (r *Recovery) load(ctx context.Context, g *RecoveredGroup) (err error) {
 
 // assignSlots builds the new cluster's slot map, and records the lost slots. In cluster mode, they
 // remain unassigned until the operator decides. Plain mode has no command that assigns slots, so
-// its first surviving shard gets them, empty.
+// its first shard gets them.
 func (r *Recovery) assignSlots() {
 	next := r.old.Clone()
 	next.Cluster, next.Moves, next.Gone, next.Supersedes = datadir.NewID(), nil, nil, r.old.SupersededBy(r.Node.ID)
@@ -389,7 +393,7 @@ func (r *Recovery) assignSlots() {
 		next.Slots[slot] = r.ownerOf(slot)
 		lost := next.Slots[slot] == 0 && r.old.Slots[slot] != 0
 		if lost && !r.Cluster {
-			next.Slots[slot] = r.Groups[0].Group
+			next.Slots[slot] = slots.FirstGroup
 		}
 		return lost
 	})
