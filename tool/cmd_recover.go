@@ -166,11 +166,12 @@ func printRecovery(out io.Writer, r *offline.Recovery) {
 		}
 	}
 	if r.Lost != nil {
-		after := "The server continues without these keys."
+		after := "These slots will be available again."
 		if r.Cluster {
 			after = "These slots stay unavailable until you assign them, empty, with CLUSTER ADDSLOTSRANGE."
 		}
-		fmt.Fprintf(out, "Slots %s: all keys are lost, because no replica is here. %s\n", rangesText(r.Lost, 8), after)
+		fmt.Fprintf(out, "Slots %s: all keys are lost, because no replica is here. %s If they were migrating, some keys can remain with outdated values.\n",
+			rangesText(r.Lost, 8), after)
 	}
 	if at := r.Running(); at != nil {
 		fmt.Fprintf(out, "Still running: %s. Stop them first and pass their data with --add, or writes that only they have will be lost.\n", strings.Join(at, ", "))
