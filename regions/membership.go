@@ -31,6 +31,13 @@ type state struct {
 // hasRegions reports whether the database has regions. s may be nil.
 func (s *state) hasRegions() bool { return s != nil && s.ID != 0 }
 
+// missesRecovery reports whether the server was recovered from a minority of its nodes, and the
+// membership does not record that yet.
+func (s *state) missesRecovery(server Server) bool {
+	recovered, known := server.Recovered()
+	return known && recovered != s.Recovered
+}
+
 func (s *state) epoch() uint64 {
 	if s == nil {
 		return 0

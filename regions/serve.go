@@ -181,8 +181,8 @@ func (r *Regions) serveAsk(request []byte) ([]byte, error) {
 }
 
 // checkSource returns an error if other regions must not replicate from this one under a view. A
-// restored primary region has their view until it starts a new incarnation. They still consider it
-// ready, and would replace their slots with its outdated ones.
+// restored or recovered primary region has their view until it starts a new incarnation. They still
+// consider it ready, and would replace their slots with its outdated ones.
 func (r *Regions) checkSource(view uint64) (err error) {
 	s := r.membership.now()
 	if !s.hasRegions() || s.standing.View != view {
@@ -193,7 +193,7 @@ func (r *Regions) checkSource(view uint64) (err error) {
 		return err
 	case !s.hasRegions() || s.standing.View != view:
 		return errOtherView
-	case s.Restored && !s.Merges:
+	case !s.Merges && (s.Restored || s.IsHome() && s.missesRecovery(r.opt.Server)):
 		return errors.New("the primary region has lost writes, and must contact all regions before it recovers them")
 	}
 	return nil

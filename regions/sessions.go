@@ -65,8 +65,7 @@ func (ss *sessions) writesHere(s *state) bool {
 	if !s.hasRegions() {
 		return true
 	}
-	recovered, known := ss.opt.Server.Recovered()
-	return s.Takes() && (!known || recovered == s.Recovered)
+	return s.Takes() && !s.missesRecovery(ss.opt.Server)
 }
 
 // loads reports whether the initial data has yet to arrive from another region.
