@@ -262,6 +262,9 @@ func damage(n *Nodes, e Event) error {
 		files = append(files, found...)
 	}
 	if len(files) == 0 {
+		if _, err := os.Stat(filepath.Join(n.disks[e.Node], "quorate-data", "group-1")); err != nil {
+			return p.Start() // A simultaneous fault has just emptied its disk.
+		}
 		return fmt.Errorf("node %d has no files to damage", e.Node)
 	}
 	file := files[r.IntN(len(files))]
