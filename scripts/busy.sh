@@ -6,13 +6,7 @@
 #
 #     LONG=600 PERIOD=1000000 scripts/busy.sh
 #
-# In these runs, without fast failover, no primary changed and no write failed. The machine's two
-# processors also had other work (load average 20 to 130).
-#
-#     what each node got                                         time    writes  slowest
-#     100 ms of a processor in each second (PERIOD=1000000)      10 min  413     2.0 s
-#     10 ms in each 100 ms                                       10 min  574     2.2 s
-#     its part of one processor, which 100 other processes used   4 min   55     18 s
+# docs/reliability.md has the results.
 set -u
 [[ -n ${BIN:-} ]] || make build || exit
 bin=$(realpath "${BIN:-bin/quorate}"); port=${PORT:-21700}; long=${LONG:-600}; period=${PERIOD:-100000}

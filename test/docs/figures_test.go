@@ -24,16 +24,14 @@ var figures = []struct {
 	{"README.md", "| Valkey 9.1 | # | # | # | {} |", "docs/performance.md", "GET 50x1", "vs valkey-repl (1 ms)", 0},
 	{"README.md", "| etcd 3.4 | {} |", "docs/performance.md", "SET 50x1", "vs etcd-leader", 0},
 	{"README.md", "| etcd 3.4 | # | {} |", "docs/performance.md", "SET 50x1", "vs etcd-leader (1 ms)", 0},
-	{"README.md", "a node needs {} MiB", "docs/performance.md", "steady", "MiB: peak, at the end", 0},
+	{"README.md", "the largest node needs {} MiB", "docs/performance.md", "steady", "MiB: peak, at the end", 0},
 	{"README.md", "where Valkey needs {} MiB", "docs/performance.md", "steady", "Valkey, MiB", 0},
 	{"README.md", "Valkey peaks at {} MiB", "docs/performance.md", "churn", "Valkey, MiB", 0},
 	{"README.md", "accept writes again in {} ms (median)", "docs/performance.md", "cluster mode, three nodes", "`kill -9`", 0},
-	{"README.md", "with three Sentinels needs {} s or more", "docs/performance.md", "the same, three Sentinels, `down-after-milliseconds 500`", "`kill -9`", 1000},
-	{"docs/reliability.md", "both modes | {} |", "test/jepsen/figures.txt", "293", "runs", 0},
-	{"docs/reliability.md", "both modes | # | {} |", "test/jepsen/figures.txt", "293", "hours", 0},
-	{"docs/reliability.md", "both modes | # | # | {} |", "test/jepsen/figures.txt", "293", "acknowledged", 0},
-	{"docs/reliability.md", "{} were rejected without being executed", "test/jepsen/figures.txt", "293", "not executed", 0},
-	{"docs/reliability.md", "and {} had an unknown outcome", "test/jepsen/figures.txt", "293", "unknown", 0},
+	{"README.md", "with three Sentinels needs {} s", "docs/performance.md", "the same, three Sentinels, `down-after-milliseconds 500`", "`kill -9`", 1000},
+	{"docs/reliability.md", "both modes | {} |", "test/jepsen/figures.txt", "98", "runs", 0},
+	{"docs/reliability.md", "both modes | # | {} |", "test/jepsen/figures.txt", "98", "hours", 0},
+	{"docs/reliability.md", "both modes | # | # | {} |", "test/jepsen/figures.txt", "98", "acknowledged", 0},
 }
 
 var (
