@@ -92,6 +92,11 @@ func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
 	if known == nil {
 		return
 	}
+	// Until discovery has found a member, a loopback address may be only the default (see rename). It
+	// must not replace the address with which the node has joined.
+	if isLoopback(self.Host) && !isLoopback(known.Host) && len(m.Nodes) > 1 && len(*ad.book.found.Load()) == 0 {
+		return
+	}
 	if rules.OrFirst(m.Level).Has(rules.NodeAddresses) {
 		// Take the node's status and role from the map, so that only its addresses are compared.
 		self.Keep(known)
