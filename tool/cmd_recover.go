@@ -168,7 +168,7 @@ func printRecovery(out io.Writer, r *offline.Recovery) {
 	if r.Lost != nil {
 		after := "These slots will be available again."
 		if r.Cluster {
-			after = "These slots stay unavailable until you assign them, empty, with CLUSTER ADDSLOTSRANGE."
+			after = "These slots stay unavailable until you assign them with CLUSTER ADDSLOTSRANGE."
 		}
 		fmt.Fprintf(out, "Slots %s: all keys are lost, because no replica is here. %s If they were migrating, some keys can remain with outdated values.\n",
 			rangesText(r.Lost, 8), after)
