@@ -9,10 +9,13 @@ no_inlining() { printf " '-gcflags=%s=-dwarf=false -l'" "$@"; }
 
 printf %s "-trimpath -pgo=off '-toolexec=env GOGC=400 GOMEMLIMIT=3GiB' -gcflags=all=-dwarf=false"
 no_inlining "$module"
-for dir in admin manager sentinel server tool packaging; do no_inlining "$module/$dir/..."; done
-for dir in bench clients console containers course databases docs e2e jepsen; do
+for dir in admin archive follow manager node/internal node/offline regions sentinel server tool packaging; do
+	no_inlining "$module/$dir/..."
+done
+for dir in archive bench clients console containers course databases docs e2e jepsen moments sim simulation types; do
 	no_inlining "$module/test/$dir/..."
 done
+no_inlining "$module/node" "$module/test/regions"
 for owner in chromedp miekg minio redis; do no_inlining "github.com/$owner/..."; done
 no_inlining google.golang.org/...
 echo

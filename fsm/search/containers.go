@@ -117,17 +117,24 @@ func (u *union) within(limit *roaring.Bitmap) *roaring.Bitmap {
 // bitmapWork estimates the units of work for one operation on a bitmap.
 func bitmapWork(b *roaring.Bitmap) int { return 1 + int(b.GetSizeInBytes()/64) }
 
-func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
-	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
+// A tree holds a B-tree, which itemsOf returns. Its type is hidden because the compiler generates all
+// methods of a generic type again in each package that can reach it through fields or methods. For
+// this large type, that would be most of the server.
+type tree[T any] struct{ btree any }
+
+func newTree[T any](less func(a, b T) bool) tree[T] {
+	return tree[T]{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
 }
+
+func itemsOf[T any](t tree[T]) *btree.BTreeG[T] { return t.btree.(*btree.BTreeG[T]) }
 
 // ascend visits the items of a tree from pivot on, until visit returns false. The tree may change during
 // visit. All items that remain in it are still visited once.
-func ascend[T any](tree *btree.BTreeG[T], pivot T, visit func(T) bool) {
+func ascend[T any](t tree[T], pivot T, visit func(T) bool) {
 	var buffer [256]T
 	for size := 4; ; size = min(4*size, len(buffer)) {
 		batch, more := buffer[:0], false
-		tree.Ascend(pivot, func(item T) bool {
+		itemsOf(t).Ascend(pivot, func(item T) bool {
 			if more = len(batch) == size; more {
 				pivot = item
 			} else {

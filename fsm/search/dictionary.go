@@ -5,8 +5,6 @@ import (
 	"math"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/quorate/quorate/fsm/search/meter"
 	"github.com/quorate/quorate/fsm/search/query"
 	"github.com/quorate/quorate/fsm/search/schema"
@@ -29,7 +27,7 @@ type dictionary struct {
 
 	terms  table[*term]
 	byText map[spelling]*term
-	sorted *btree.BTreeG[*term]
+	sorted tree[*term]
 	byStem map[string]*term // The first of the terms that have this stem but differ from it.
 }
 
@@ -83,7 +81,7 @@ func (d *dictionary) intern(s spelling) uint32 {
 	}
 	t := &term{spelling: spelling{strings.Clone(s.text), s.language}, number: d.terms.add()}
 	*d.terms.at(t.number), d.byText[t.spelling] = t, t
-	d.sorted.Set(t)
+	itemsOf(d.sorted).Set(t)
 	if stem := d.stem(t); stem != t.text {
 		t.sameStem, d.byStem[stem] = d.byStem[stem], t
 	}
@@ -94,7 +92,7 @@ func (d *dictionary) intern(s spelling) uint32 {
 func (d *dictionary) forget(t *term) {
 	d.terms.remove(t.number)
 	delete(d.byText, t.spelling)
-	d.sorted.Delete(t)
+	itemsOf(d.sorted).Delete(t)
 	d.grow(-t.cost())
 	stem := d.stem(t)
 	if stem == t.text {
@@ -189,7 +187,7 @@ func (d *dictionary) expand(m *meter.Meter, p query.Pattern, visit func(*term)) 
 // forms returns the terms that are the word itself, its stem, or another word with that stem.
 func (d *dictionary) forms(p query.Pattern) (found []*term) {
 	exact := func(s string) {
-		d.sorted.Ascend(&term{spelling: spelling{text: s}}, func(t *term) bool {
+		itemsOf(d.sorted).Ascend(&term{spelling: spelling{text: s}}, func(t *term) bool {
 			if t.text == s {
 				found = append(found, t)
 			}

@@ -160,7 +160,7 @@ func (x *Index) post(number uint32, old, next *document) {
 func (x *Index) publish(d *document) {
 	x.byKey[d.key] = d
 	if d.expires != 0 {
-		x.expiry.of(d).Set(numberEntry{float64(d.expires), d.number})
+		itemsOf(x.expiry.of(d)).Set(numberEntry{float64(d.expires), d.number})
 	}
 	if d.cells != nil {
 		x.live.Add(d.number)
@@ -174,7 +174,7 @@ func (x *Index) publish(d *document) {
 func (x *Index) withdraw(d *document) {
 	delete(x.byKey, d.key)
 	if d.expires != 0 {
-		x.expiry.of(d).Delete(numberEntry{float64(d.expires), d.number})
+		itemsOf(x.expiry.of(d)).Delete(numberEntry{float64(d.expires), d.number})
 	}
 	x.live.Remove(d.number)
 	x.failed.Remove(d.number)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
-	"github.com/tidwall/btree"
 
 	"github.com/quorate/quorate/fsm/search/schema"
 )
@@ -31,7 +30,7 @@ const (
 type schedule [ends + 1]*numberIndex
 
 // of returns the tree that lists d.
-func (s *schedule) of(d *document) *btree.BTreeG[numberEntry] { return s[d.fate].tree }
+func (s *schedule) of(d *document) tree[numberEntry] { return s[d.fate].tree }
 
 // fateOf returns the fate of the document that the extractor has just read from c.
 func (x *Index) fateOf(d *document, c content) fate {
@@ -56,10 +55,10 @@ func (x *Index) NextExpiry() int64 {
 		next = min(next, (*x.docs.at(first.doc)).expires)
 		return false
 	}
-	x.expiry[fades].tree.Scan(note)
+	itemsOf(x.expiry[fades].tree).Scan(note)
 	next = max(next, x.now+1) // The next field of an overdue document may expire at any time.
-	x.expiry[changes].tree.Scan(note)
-	x.expiry[ends].tree.Ascend(numberEntry{value: float64(x.now + 1)}, note)
+	itemsOf(x.expiry[changes].tree).Scan(note)
+	itemsOf(x.expiry[ends].tree).Ascend(numberEntry{value: float64(x.now + 1)}, note)
 	return next
 }
 
@@ -69,7 +68,7 @@ func (x *Index) due() *document {
 }
 
 func (x *Index) overdue(f fate) *document {
-	if first, ok := x.expiry[f].tree.Min(); ok && first.value <= float64(x.now) {
+	if first, ok := itemsOf(x.expiry[f].tree).Min(); ok && first.value <= float64(x.now) {
 		return *x.docs.at(first.doc)
 	}
 	return nil

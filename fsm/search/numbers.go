@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/RoaringBitmap/roaring/v2"
-	"github.com/tidwall/btree"
 
 	"github.com/quorate/quorate/fsm/geo"
 	"github.com/quorate/quorate/fsm/search/query"
@@ -18,7 +17,7 @@ import (
 // candidates that the rest of the query has left.
 
 // A numberIndex indexes a NUMERIC field, or the geohashes of a GEO field.
-type numberIndex struct{ tree *btree.BTreeG[numberEntry] }
+type numberIndex struct{ tree tree[numberEntry] }
 
 type numberEntry struct {
 	value float64
@@ -46,10 +45,10 @@ func (n *numberIndex) encode(dst []uint32, v *fieldValues, _ []uint32, _ text.La
 
 func (n *numberIndex) replace(doc uint32, old, next []uint32) {
 	for ; len(old) > 0; old = old[cellsPerNumber:] {
-		n.tree.Delete(numberEntry{numberAt(old), doc})
+		itemsOf(n.tree).Delete(numberEntry{numberAt(old), doc})
 	}
 	for ; len(next) > 0; next = next[cellsPerNumber:] {
-		n.tree.Set(numberEntry{numberAt(next), doc})
+		itemsOf(n.tree).Set(numberEntry{numberAt(next), doc})
 	}
 }
 
