@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/simulated"
 )
 
 // This file implements the replica's side of Redis's replication handshake: AUTH, REPLCONF and
@@ -40,7 +41,7 @@ var errAccess = errors.New("no access")
 func connect(ctx context.Context, addr string, a Access) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	conn, err := simulated.Dial(ctx, &net.Dialer{}, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

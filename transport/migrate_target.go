@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/simulated"
 )
 
 // target is the server to which MIGRATE moves keys. One goroutine uses it.
@@ -38,8 +39,7 @@ func dialTarget(s *Session, host string, port []byte, timeout time.Duration) (*t
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, longestDial))
 	defer cancel()
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(n&0xffff)))
+	c, err := simulated.Dial(ctx, &net.Dialer{}, "tcp", net.JoinHostPort(host, strconv.Itoa(n&0xffff)))
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return nil, errTargetWrite // Redis finds that out when it writes

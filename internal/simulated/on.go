@@ -3,11 +3,13 @@
 package simulated
 
 import (
+	"context"
+	"net"
 	"strings"
 	"sync"
 )
 
-// This file lets test/sim run whole servers in one process, each on a Host with a simulated network
+// This file lets tests run whole servers in one process, each on a Host with a simulated network
 // and disk. Code that is about to use the real machine first passes its directory to At.
 
 // Supported reports whether this build can run simulated hosts.
@@ -27,6 +29,25 @@ func At(path string) (found Host) {
 		return found == nil
 	})
 	return found
+}
+
+var route Dialer
+
+// Route makes Dial use a simulated network for the rest of the process. Call it before any server
+// starts.
+func Route(through Dialer) { route = through }
+
+// Dial is d.DialContext for code that has no directory by which to find its Host, such as a tool.
+func Dial(ctx context.Context, d *net.Dialer, network, addr string) (net.Conn, error) {
+	if route == nil {
+		return d.DialContext(ctx, network, addr)
+	}
+	if d.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, d.Timeout)
+		defer cancel()
+	}
+	return route.Dial(ctx, addr)
 }
 
 // Mutex is for a lock whose holder waits for the network or a disk. Virtual time stands still while

@@ -1,4 +1,4 @@
-// Package simulated lets test/sim run whole servers in one process, on a simulated network and with
+// Package simulated lets tests run whole servers in one process, on a simulated network and with
 // disks that it can delay and fill.
 //
 // Code that is about to use the real machine asks [At] whether its directory belongs to a simulated
@@ -14,10 +14,15 @@ import (
 	"net"
 )
 
+// Dialer opens connections on a simulated network.
+type Dialer interface {
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+}
+
 // Host is one run of a server's process on a simulated machine. It is safe for concurrent use.
 type Host interface {
+	Dialer
 	Listen(addr string) (net.Listener, error)
-	Dial(ctx context.Context, addr string) (net.Conn, error)
 
 	// AccessDisk waits for as long as one write to the disk takes.
 	AccessDisk()

@@ -56,6 +56,9 @@ func CheapKeys() error { return os.Setenv(keycost.Cheap, "yes") }
 
 // Binary returns the server to test: Hooked in tests with the tag hooks, else as users have it, if QUORATE_BIN doesn't name one.
 func Binary() (string, error) {
+	if simulates {
+		return SimulatedBinary, nil
+	}
 	if slab.Poison && os.Getenv("QUORATE_BIN") == "" {
 		return Hooked()
 	}

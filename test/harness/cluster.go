@@ -139,7 +139,7 @@ func (c *Cluster) place(o Options) error {
 	if o.Delay != 0 {
 		return c.placeDelayed(o)
 	}
-	if o.Nodes > 1 && !o.Loopback && o.PortBase == 0 && machines.Possible() == nil {
+	if o.Nodes > 1 && !o.Loopback && !simulates && o.PortBase == 0 && machines.Possible() == nil {
 		w, err := machines.New(o.Nodes)
 		if err == nil {
 			c.machines, c.addrs = w, w.Addrs()

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -29,9 +28,10 @@ type Process struct {
 	dir   string
 
 	mu      sync.Mutex
-	cmd     *exec.Cmd     // nil while not running
+	cmd     Instance      // nil until the first start
 	done    chan struct{} // closed when cmd has exited
 	waitErr error         // how cmd exited; valid once done is closed
+	code    int           // the exit code; valid once done is closed
 	ordered bool          // the exit was asked for, by Kill or Stop
 }
 
@@ -89,29 +89,21 @@ func (p *Process) Start() error {
 	if err := os.MkdirAll(p.dir, 0o755); err != nil {
 		return fmt.Errorf("start %s: %w", p.name, err)
 	}
-	log, err := os.OpenFile(p.LogPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return fmt.Errorf("start %s: %w", p.name, err)
-	}
-	defer log.Close() // the child has its own descriptor
 	path, args := p.path, append(slices.Clone(p.args), p.more...)
 	if p.on != nil {
 		path, args = p.on(path, args)
 	}
-	cmd := exec.Command(path, args...)
-	cmd.Env = append(append(os.Environ(), p.env...), p.extra...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, log, log
-	cmd.SysProcAttr = childAttributes()
-	if err := cmd.Start(); err != nil {
+	cmd, err := launch(Launch{Path: path, Args: args, Env: slices.Concat(p.env, p.extra), Dir: p.dir, Log: p.LogPath()})
+	if err != nil {
 		return fmt.Errorf("start %s: %w", p.name, err)
 	}
 	done := make(chan struct{})
 	p.cmd, p.done, p.ordered = cmd, done, false
 	// Owned by the Process. Ends when the child does, which Kill and Stop see to.
 	go func() {
-		err := cmd.Wait()
+		code, err := cmd.Wait()
 		p.mu.Lock()
-		p.waitErr = err
+		p.code, p.waitErr = code, err
 		p.mu.Unlock()
 		close(done)
 	}()
@@ -144,7 +136,7 @@ func (p *Process) Pid() int {
 	if !p.runningLocked() {
 		return 0
 	}
-	return p.cmd.Process.Pid
+	return p.cmd.Pid()
 }
 
 // Signal sends sig to a running process.
@@ -154,7 +146,7 @@ func (p *Process) Signal(sig os.Signal) error {
 	if !p.runningLocked() {
 		return fmt.Errorf("signal %s: not running", p.name)
 	}
-	return p.cmd.Process.Signal(sig)
+	return p.cmd.Signal(sig)
 }
 
 // Kill ends the process with SIGKILL and waits until it is gone. A process
@@ -169,7 +161,7 @@ func (p *Process) kill() error {
 	}
 	done := p.done
 	p.ordered = true
-	err := p.cmd.Process.Kill()
+	err := p.cmd.Signal(syscall.SIGKILL)
 	p.mu.Unlock()
 	if err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("kill %s: %w", p.name, err)
@@ -190,7 +182,7 @@ func (p *Process) stop(grace time.Duration) error {
 	}
 	done := p.done
 	p.ordered = true
-	err := p.cmd.Process.Signal(syscall.SIGTERM)
+	err := p.cmd.Signal(syscall.SIGTERM)
 	p.mu.Unlock()
 	if err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("stop %s: %w", p.name, err)
@@ -210,7 +202,7 @@ func (p *Process) Stacks() string { return p.stacks(p.Exited()) }
 // prints on SIGQUIT.
 func (p *Process) stacks(done <-chan struct{}) string {
 	p.mu.Lock()
-	err := p.cmd.Process.Signal(syscall.SIGQUIT)
+	err := p.cmd.Signal(syscall.SIGQUIT)
 	p.mu.Unlock()
 	if err != nil {
 		return ""
@@ -246,7 +238,7 @@ func (p *Process) ExitCode() int {
 	if p.cmd == nil || p.runningLocked() {
 		return -1
 	}
-	return p.cmd.ProcessState.ExitCode()
+	return p.code
 }
 
 // Dir returns the process's directory.

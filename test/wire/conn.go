@@ -7,6 +7,8 @@ import (
 	"net"
 	"path/filepath"
 	"time"
+
+	"github.com/quorate/quorate/internal/simulated"
 )
 
 // Conn is one client connection. Not safe for concurrent use.
@@ -24,7 +26,7 @@ func Dial(ctx context.Context, addr string, timeout time.Duration) (*Conn, error
 	if filepath.IsAbs(addr) {
 		network = "unix"
 	}
-	c, err := d.DialContext(ctx, network, addr)
+	c, err := simulated.Dial(ctx, &d, network, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/simulated"
 )
 
 // Access describes how to connect and log in to a server.
@@ -50,7 +51,7 @@ func (a Access) dial(ctx context.Context, addr string) (*conn, error) {
 	if isSocket(a.Addr) {
 		network, first = "unix", a.Addr
 	}
-	nc, err := d.DialContext(ctx, network, first)
+	nc, err := simulated.Dial(ctx, &d, network, first)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/quorate/quorate/test/bubble"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
 )
@@ -31,6 +32,9 @@ func Main(m *testing.M, prepare func() (env []string, err error)) {
 }
 
 func setUp(prepare func() (env []string, err error)) error {
+	if bubble.Child() {
+		return nil
+	}
 	if err := machines.Private(prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
 		return err
 	}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os/exec"
@@ -10,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // Tool returns the path of an installed program such as redis-cli, or skips the test.
@@ -41,10 +41,15 @@ func RunQuorate(args ...string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 4*Timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, binary, args...)
-	var out, bad bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &bad
-	if err := cmd.Run(); err != nil {
+	var out, bad Output
+	if harness.Simulated() {
+		err = simulation.Tool(ctx, args, &out, &bad)
+	} else {
+		cmd := exec.CommandContext(ctx, binary, args...)
+		cmd.Stdout, cmd.Stderr = &out, &bad
+		err = cmd.Run()
+	}
+	if err != nil {
 		return out.String(), fmt.Errorf("%w: %s", err, bad.String())
 	}
 	return out.String(), nil
