@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 const (
@@ -38,85 +39,91 @@ func (r *region) info(field string) int {
 // catches up when there is room.
 func TestFullCopy(t *testing.T) {
 	t.Parallel()
-	eu, us := pair(t, 1, 1)
-	home, c := eu.client(0), us.client(0)
-	c.must(small, "OK")
-	home.must(large, "5000001", "SET k 1", "OK")
-	equal(eu, us)
-	c.must("INCR k", "2", "MULTI", "OK", "INCR k", "QUEUED", "EXEC", "[3]", "EVAL return~redis.call('INCR',KEYS[1]) 1 k", "4",
-		"CONFIG SET maxmemory-policy allkeys-lru", "OK", "INCR k", "5", "DBSIZE", "2", "CONFIG SET maxmemory-policy noeviction", "OK")
-	equal(eu, us)
+	simulation.Run(t, func(t *testing.T) {
+		eu, us := pair(t, 1, 1)
+		home, c := eu.client(0), us.client(0)
+		c.must(small, "OK")
+		home.must(large, "5000001", "SET k 1", "OK")
+		equal(eu, us)
+		c.must("INCR k", "2", "MULTI", "OK", "INCR k", "QUEUED", "EXEC", "[3]", "EVAL return~redis.call('INCR',KEYS[1]) 1 k", "4",
+			"CONFIG SET maxmemory-policy allkeys-lru", "OK", "INCR k", "5", "DBSIZE", "2", "CONFIG SET maxmemory-policy noeviction", "OK")
+		equal(eu, us)
 
-	c.must("REGIONS HOME * us", "OK", "SET new 1", "-OOM")
-	home.must("SET new 1", "-OOM", "GET k", "5", "DEL large", "1", "SET new 1", "OK")
+		c.must("REGIONS HOME * us", "OK", "SET new 1", "-OOM")
+		home.must("SET new 1", "-OOM", "GET k", "5", "DEL large", "1", "SET new 1", "OK")
 
-	home.must(fullDisk, "OK")
-	c.must("INCR k", "6", "DEL new", "1")
-	home.must(roomDisk, "OK")
-	eu.await("MGET k new", "[6 nil]")
-	equal(eu, us)
+		home.must(fullDisk, "OK")
+		c.must("INCR k", "6", "DEL new", "1")
+		home.must(roomDisk, "OK")
+		eu.await("MGET k new", "[6 nil]")
+		equal(eu, us)
+	})
 }
 
 // TestFullWriter: where all write, a region without memory or without room on its disk refuses its own clients. The others go on, and all are equal when
 // there is room again.
 func TestFullWriter(t *testing.T) {
 	t.Parallel()
-	all := active(t, "eu", "us")
-	eu, us := all[0], all[1]
-	a, b := eu.client(0), us.client(0)
-	b.must("INCR n", "1", "SET gone 1", "OK", small, "OK", "REGIONS CONFIRM 1 60000", "1")
-	a.must(large, "5000001", "REGIONS CONFIRM 1 60000", "1", "INCR n", "2", "SADD s a", "1", "REGIONS CONFIRM 1 60000", "1")
-	b.must("SADD s b", "-OOM", "MULTI", "OK", "SET k us", "-OOM", "EXEC", "-EXECABORT", "GET n", "2", "DEL gone", "1")
-	equal(eu, us)
-	a.must("EXISTS gone", "0", "DEL large", "1", "REGIONS CONFIRM 1 60000", "1")
-	b.must("SADD s b", "1", fullDisk, "OK", "INCR n", "-MISCONF")
-	a.must("INCR n", "3", "SREM s a", "1")
-	b.must(roomDisk, "OK")
-	us.await("GET n", "3")
-	b.must("INCR n", "4")
-	equal(eu, us)
-	a.must("GET n", "4", "SMEMBERS s", "[b]")
+	simulation.Run(t, func(t *testing.T) {
+		all := active(t, "eu", "us")
+		eu, us := all[0], all[1]
+		a, b := eu.client(0), us.client(0)
+		b.must("INCR n", "1", "SET gone 1", "OK", small, "OK", "REGIONS CONFIRM 1 60000", "1")
+		a.must(large, "5000001", "REGIONS CONFIRM 1 60000", "1", "INCR n", "2", "SADD s a", "1", "REGIONS CONFIRM 1 60000", "1")
+		b.must("SADD s b", "-OOM", "MULTI", "OK", "SET k us", "-OOM", "EXEC", "-EXECABORT", "GET n", "2", "DEL gone", "1")
+		equal(eu, us)
+		a.must("EXISTS gone", "0", "DEL large", "1", "REGIONS CONFIRM 1 60000", "1")
+		b.must("SADD s b", "1", fullDisk, "OK", "INCR n", "-MISCONF")
+		a.must("INCR n", "3", "SREM s a", "1")
+		b.must(roomDisk, "OK")
+		us.await("GET n", "3")
+		b.must("INCR n", "4")
+		equal(eu, us)
+		a.must("GET n", "4", "SMEMBERS s", "[b]")
+	})
 }
 
 // TestEvictionEverywhere: where all write, the region with the least memory evicts for all: its own keys and those of others, also after it was cut off.
 func TestEvictionEverywhere(t *testing.T) {
 	t.Parallel()
-	const keys = 200 // of 20 kB each
-	all := active(t, "eu", "us")
-	eu, us := all[0], all[1]
-	a, b := eu.client(0), us.client(0)
-	value := strings.Repeat("v", 20_000)
-	write := func(c client, prefix string) {
-		t.Helper()
-		for i := range keys {
-			form := []string{"SET %s%d %s", "HSET %s%d f %s", "RPUSH %s%d %s", "SADD %s%d %s", "ZADD %s%d 1 %s", "SET %s%d %s EX 1000"}[i%6]
-			if got := c.reply(fmt.Sprintf(form, prefix, i, value)); got != "OK" && got != "1" {
-				t.Fatalf("key %s%d: %s", prefix, i, got)
+	simulation.Run(t, func(t *testing.T) {
+		const keys = 200 // of 20 kB each
+		all := active(t, "eu", "us")
+		eu, us := all[0], all[1]
+		a, b := eu.client(0), us.client(0)
+		value := strings.Repeat("v", 20_000)
+		write := func(c client, prefix string) {
+			t.Helper()
+			for i := range keys {
+				form := []string{"SET %s%d %s", "HSET %s%d f %s", "RPUSH %s%d %s", "SADD %s%d %s", "ZADD %s%d 1 %s", "SET %s%d %s EX 1000"}[i%6]
+				if got := c.reply(fmt.Sprintf(form, prefix, i, value)); got != "OK" && got != "1" {
+					t.Fatalf("key %s%d: %s", prefix, i, got)
+				}
 			}
 		}
-	}
-	settled := func() {
-		t.Helper()
-		a.must("REGIONS CONFIRM 1 60000", "1")
-		until(t, "us is within its limit", func() error {
-			if used := us.info("used_memory"); used > 4<<20 {
-				return fmt.Errorf("it uses %d bytes", used)
+		settled := func() {
+			t.Helper()
+			a.must("REGIONS CONFIRM 1 60000", "1")
+			until(t, "us is within its limit", func() error {
+				if used := us.info("used_memory"); used > 4<<20 {
+					return fmt.Errorf("it uses %d bytes", used)
+				}
+				return nil
+			})
+			equal(eu, us)
+			if left, _ := strconv.Atoi(a.reply("DBSIZE")); left == 0 || left > keys/2 || eu.info("evicted_keys") > 0 {
+				t.Fatalf("eu has %d keys, and has evicted %d itself", left, eu.info("evicted_keys"))
 			}
-			return nil
-		})
-		equal(eu, us)
-		if left, _ := strconv.Atoi(a.reply("DBSIZE")); left == 0 || left > keys/2 || eu.info("evicted_keys") > 0 {
-			t.Fatalf("eu has %d keys, and has evicted %d itself", left, eu.info("evicted_keys"))
 		}
-	}
-	b.must("CONFIG SET maxmemory 4mb maxmemory-policy allkeys-random", "OK")
-	write(a, "first")
-	settled()
-	part(true, eu, us)
-	write(a, "both")
-	write(b, "both")
-	part(false, eu, us)
-	settled()
+		b.must("CONFIG SET maxmemory 4mb maxmemory-policy allkeys-random", "OK")
+		write(a, "first")
+		settled()
+		part(true, eu, us)
+		write(a, "both")
+		write(b, "both")
+		part(false, eu, us)
+		settled()
+	})
 }
 
 // TestWeekAway: regions that were cut off for longer than pieces are kept get the slots that have changed, with what was deleted or has expired.
@@ -190,49 +197,53 @@ func TestClockAhead(t *testing.T) {
 // TestLoneServers: two servers on one machine that were never told their addresses reach each other in both directions.
 func TestLoneServers(t *testing.T) {
 	t.Parallel()
-	lone := func(name string) *region {
-		return &region{t: t, name: name, Cluster: harness.New(t, harness.Options{Kind: answering{}, Nodes: 1, Args: []string{"--quorate-region-secret", secret}})}
-	}
-	eu, us := lone("eu"), lone("us")
-	eu.await("REGIONS CREATE eu", "OK")
-	us.await("REGIONS JOIN us "+eu.Addr(0), "OK")
-	eu.shows("us.reached=1", "us.addresses="+us.Addr(0))
-	us.shows("eu.reached=1", "eu.addresses="+eu.Addr(0))
-	eu.await("REGIONS HOME * us", "OK")
-	eu.client(0).insist("SET k v", "OK")
-	us.client(0).must("GET k", "v")
+	simulation.Run(t, func(t *testing.T) {
+		lone := func(name string) *region {
+			return &region{t: t, name: name, Cluster: harness.New(t, harness.Options{Kind: answering{}, Nodes: 1, Args: []string{"--quorate-region-secret", secret}})}
+		}
+		eu, us := lone("eu"), lone("us")
+		eu.await("REGIONS CREATE eu", "OK")
+		us.await("REGIONS JOIN us "+eu.Addr(0), "OK")
+		eu.shows("us.reached=1", "us.addresses="+us.Addr(0))
+		us.shows("eu.reached=1", "eu.addresses="+eu.Addr(0))
+		eu.await("REGIONS HOME * us", "OK")
+		eu.client(0).insist("SET k v", "OK")
+		us.client(0).must("GET k", "v")
+	})
 }
 
 // TestMigrate: keys are moved to another server only by a region that writes all of them by itself. Any region can copy them, wherever they have their home.
 func TestMigrate(t *testing.T) {
 	t.Parallel()
-	const refused = "-ERR MIGRATE without COPY is not allowed"
-	eu, us := pair(t, 1, 1)
-	target := start(t, "target", 1)
-	host, port, _ := net.SplitHostPort(target.Addr(0))
-	a, b, there := eu.client(0), us.client(0), target.client(0)
-	migrate := func(c client, keys, option, want string) {
-		t.Helper()
-		reply, err := c.Do(append([]string{"MIGRATE", host, port, "", "0", "60000"}, words(option+" KEYS "+keys)...)...)
-		if got := text(reply); !strings.HasPrefix(got, want) {
-			t.Fatalf("MIGRATE %s of %s: %s, and not %s: %v", option, keys, got, want, err)
+	simulation.Run(t, func(t *testing.T) {
+		const refused = "-ERR MIGRATE without COPY is not allowed"
+		eu, us := pair(t, 1, 1)
+		target := start(t, "target", 1)
+		host, port, _ := net.SplitHostPort(target.Addr(0))
+		a, b, there := eu.client(0), us.client(0), target.client(0)
+		migrate := func(c client, keys, option, want string) {
+			t.Helper()
+			reply, err := c.Do(append([]string{"MIGRATE", host, port, "", "0", "60000"}, words(option+" KEYS "+keys)...)...)
+			if got := text(reply); !strings.HasPrefix(got, want) {
+				t.Fatalf("MIGRATE %s of %s: %s, and not %s: %v", option, keys, got, want, err)
+			}
 		}
-	}
-	a.must("MSET moved 1 free 2 eu:k 3 us:k 4", "OK", "REGIONS CONFIRM 1 60000", "1")
-	migrate(b, "moved", "", refused)
-	there.must("DBSIZE", "0")
-	migrate(b, "moved", "COPY", "OK")
-	migrate(a, "moved", "REPLACE", "OK")
-	there.must("GET moved", "1", "FLUSHALL", "OK")
-	us.await("EXISTS moved", "0")
-
-	a.must("REGIONS HOME * ALL", "OK", "REGIONS HOME eu:* eu", "OK", "REGIONS HOME us:* us", "OK")
-	for _, c := range []client{a, b} {
-		migrate(c, "free", "", refused)
-		migrate(c, "free eu:k us:k", "", refused)
+		a.must("MSET moved 1 free 2 eu:k 3 us:k 4", "OK", "REGIONS CONFIRM 1 60000", "1")
+		migrate(b, "moved", "", refused)
 		there.must("DBSIZE", "0")
-		migrate(c, "free eu:k none us:k", "COPY", "OK")
-		there.must("MGET free eu:k us:k", "[2 3 4]", "FLUSHALL", "OK")
-		c.must("EXISTS free", "1", "EXISTS eu:k", "1", "EXISTS us:k", "1")
-	}
+		migrate(b, "moved", "COPY", "OK")
+		migrate(a, "moved", "REPLACE", "OK")
+		there.must("GET moved", "1", "FLUSHALL", "OK")
+		us.await("EXISTS moved", "0")
+
+		a.must("REGIONS HOME * ALL", "OK", "REGIONS HOME eu:* eu", "OK", "REGIONS HOME us:* us", "OK")
+		for _, c := range []client{a, b} {
+			migrate(c, "free", "", refused)
+			migrate(c, "free eu:k us:k", "", refused)
+			there.must("DBSIZE", "0")
+			migrate(c, "free eu:k none us:k", "COPY", "OK")
+			there.must("MGET free eu:k us:k", "[2 3 4]", "FLUSHALL", "OK")
+			c.must("EXISTS free", "1", "EXISTS eu:k", "1", "EXISTS us:k", "1")
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/tool/backup"
 )
 
@@ -32,68 +33,74 @@ func TestReloadReachesOtherRegions(t *testing.T) {
 
 func TestReloadIsRefusedWithSeveralWriters(t *testing.T) {
 	t.Parallel()
-	us := active(t, "eu", "us")[1]
-	us.await("SET k 1", "OK")
-	us.client(0).must("SAVE", "OK")
-	if reply := us.client(0).reply("DEBUG RELOAD NOSAVE"); !strings.Contains(reply, "quorate restore") {
-		t.Errorf("the reply is %q", reply)
-	}
-	us.client(0).must("GET k", "1")
+	simulation.Run(t, func(t *testing.T) {
+		us := active(t, "eu", "us")[1]
+		us.await("SET k 1", "OK")
+		us.client(0).must("SAVE", "OK")
+		if reply := us.client(0).reply("DEBUG RELOAD NOSAVE"); !strings.Contains(reply, "quorate restore") {
+			t.Errorf("the reply is %q", reply)
+		}
+		us.client(0).must("GET k", "1")
+	})
 }
 
 // Each region lacks something without the other one: the function libraries, or the keys of a pattern.
 func TestRestoreWaitsForRegionsBeforeItFlushes(t *testing.T) {
 	t.Parallel()
-	all := active(t, "eu", "us")
-	eu, us := all[0], all[1]
-	eu.await("REGIONS HOME us:* us", "OK")
-	us.await("SET us:k 1", "OK")
-	us.await("SET shared 1", "OK")
-	eu.await("DBSIZE", "2")
-	eu.client(0).must("SAVE", "OK")
-	part(true, eu, us)
-	until(t, "eu has lost contact", func() error {
-		if status := eu.client(0).reply("REGIONS"); !strings.Contains(status, "reached 0") {
-			return errors.New(status)
-		}
-		return nil
-	})
-	for _, r := range all {
-		ctx, cancel := context.WithCancel(t.Context())
-		_, err := backup.Restore(ctx, backup.RestoreOptions{
-			From: filepath.Join(eu.Node(0).Dir(), "dump.rdb"), Flush: true, DB: -1,
-			To: backup.Access{Addr: r.Addr(0), Timeout: time.Minute}, Progress: cancelOnRetry(cancel),
+	simulation.Run(t, func(t *testing.T) {
+		all := active(t, "eu", "us")
+		eu, us := all[0], all[1]
+		eu.await("REGIONS HOME us:* us", "OK")
+		us.await("SET us:k 1", "OK")
+		us.await("SET shared 1", "OK")
+		eu.await("DBSIZE", "2")
+		eu.client(0).must("SAVE", "OK")
+		part(true, eu, us)
+		until(t, "eu has lost contact", func() error {
+			if status := eu.client(0).reply("REGIONS"); !strings.Contains(status, "reached 0") {
+				return errors.New(status)
+			}
+			return nil
 		})
-		if cancel(); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
-			t.Errorf("%s: %v", r.name, err)
+		for _, r := range all {
+			ctx, cancel := context.WithCancel(t.Context())
+			_, err := backup.Restore(ctx, backup.RestoreOptions{
+				From: filepath.Join(eu.Node(0).Dir(), "dump.rdb"), Flush: true, DB: -1,
+				To: backup.Access{Addr: r.Addr(0), Timeout: time.Minute}, Progress: cancelOnRetry(cancel),
+			})
+			if cancel(); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+				t.Errorf("%s: %v", r.name, err)
+			}
+			r.client(0).must("GET shared", "1")
 		}
-		r.client(0).must("GET shared", "1")
-	}
+	})
 }
 
 // Forwarded commands overtake the replication of the flush, and that of a temporary key.
 func TestRestoreOfKeysWithAnotherPrimaryRegion(t *testing.T) {
 	t.Parallel()
-	eu, us := pair(t, 1, 1)
-	for range 3 {
-		eu.await("RPUSH us:large"+strings.Repeat(" "+rand.Text(), 20_000), "")
-	}
-	eu.client(0).must("SET us:small 1", "OK", "SAVE", "OK")
-	eu.await("REGIONS HOME us:* us", "OK")
-	o := backup.RestoreOptions{
-		From: filepath.Join(eu.Node(0).Dir(), "dump.rdb"), Flush: true, DB: -1, LargeFrom: 1000,
-		To: backup.Access{Addr: eu.Addr(0), Timeout: time.Minute},
-	}
-	if _, err := backup.Restore(t.Context(), o); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
-		t.Fatalf("with a temporary key of another region: %v", err)
-	}
-	eu.await("REGIONS HOME * ALL", "OK")
-	eu.gate.delay.Store(int64(5 * time.Millisecond))
-	if _, err := backup.Restore(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
-	eu.await("REGIONS CONFIRM 1 60000", "1")
-	us.client(0).must("LLEN us:large", "60000", "GET us:small", "1", "DBSIZE", "2")
+	simulation.Run(t, func(t *testing.T) {
+		eu, us := pair(t, 1, 1)
+		for range 3 {
+			eu.await("RPUSH us:large"+strings.Repeat(" "+rand.Text(), 20_000), "")
+		}
+		eu.client(0).must("SET us:small 1", "OK", "SAVE", "OK")
+		eu.await("REGIONS HOME us:* us", "OK")
+		o := backup.RestoreOptions{
+			From: filepath.Join(eu.Node(0).Dir(), "dump.rdb"), Flush: true, DB: -1, LargeFrom: 1000,
+			To: backup.Access{Addr: eu.Addr(0), Timeout: time.Minute},
+		}
+		if _, err := backup.Restore(t.Context(), o); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+			t.Fatalf("with a temporary key of another region: %v", err)
+		}
+		eu.await("REGIONS HOME * ALL", "OK")
+		eu.gate.delay.Store(int64(5 * time.Millisecond))
+		if _, err := backup.Restore(t.Context(), o); err != nil {
+			t.Fatal(err)
+		}
+		eu.await("REGIONS CONFIRM 1 60000", "1")
+		us.client(0).must("LLEN us:large", "60000", "GET us:small", "1", "DBSIZE", "2")
+	})
 }
 
 // cancelOnRetry ends a restore when it reports that it is waiting.

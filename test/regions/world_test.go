@@ -16,9 +16,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/slab"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/poll"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -43,7 +45,7 @@ type gate struct {
 }
 
 func newGate(t *testing.T) *gate {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := simulation.Listen()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +67,7 @@ func (g *gate) pass(in net.Conn) {
 	if to == nil {
 		return
 	}
-	out, err := net.DialTimeout("tcp", (*to)[int(g.next.Add(1))%len(*to)], time.Second)
+	out, err := simulated.Dial(context.Background(), &net.Dialer{Timeout: time.Second}, "tcp", (*to)[int(g.next.Add(1))%len(*to)])
 	if err != nil {
 		return
 	}
@@ -77,7 +79,7 @@ func (g *gate) pass(in net.Conn) {
 	var replies sync.WaitGroup
 	replies.Go(func() { g.copy(in, out, &replicates); in.Close() }) // Ends with the connections.
 	g.copy(out, in, &replicates)
-	if out.(*net.TCPConn).CloseWrite() == nil { // The caller may still be reading.
+	if tcp, ok := out.(*net.TCPConn); ok && tcp.CloseWrite() == nil { // The caller may still be reading.
 		replies.Wait()
 	}
 	g.mu.Lock()
@@ -144,9 +146,13 @@ func start(t *testing.T, name string, nodes int, args ...string) *region {
 func startBinary(t *testing.T, binary, name string, nodes int, args ...string) *region {
 	t.Helper()
 	r := &region{t: t, name: name, gate: newGate(t), clock: filepath.Join(t.TempDir(), "clock")}
+	var env []string
+	if !harness.Simulated() { // Simulated servers share one clock.
+		env = []string{"QUORATE_FAULT_CLOCK=" + r.clock}
+	}
 	r.Cluster = harness.New(t, harness.Options{Kind: answering{harness.Quorate{Plain: nodes > 1}}, Nodes: nodes, Loopback: true,
 		Binary: binary,
-		Env:    []string{"QUORATE_FAULT_CLOCK=" + r.clock},
+		Env:    env,
 		Args:   append([]string{"--quorate-region-secret", secret, "--quorate-region-addresses", r.gate.addr(), "--enable-debug-command", "yes"}, args...)})
 	addrs := r.Addrs()
 	r.gate.to.Store(&addrs)
