@@ -1,58 +1,118 @@
 package arch
 
 import (
+	"archive/tar"
+	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/build"
 	"go/parser"
 	"go/token"
 	"go/types"
+	"io"
 	"io/fs"
+	"maps"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
+	"testing"
+	"testing/fstest"
 )
 
-// This file type-checks the declarations of a checkout without compiling it. Comparing source text
-// would be simpler, but could not follow a type that has moved and left an alias. Packages of other
-// modules and of the standard library are replaced by stubs, so the result does not depend on their
-// versions, and omits the methods that they contribute.
+// This file type-checks the declarations of a source tree for linux/amd64. It reads the source of
+// dependencies too, which takes seconds. The usual way to load types, go/packages, would compile
+// every tree first, which takes minutes.
 
-const importPrefix = "github.com/quorate/quorate/"
+const importPrefix = module + "/"
 
-// A sourceTree holds the packages of a checkout by import path.
+// A sourceTree is a set of packages that are type-checked when they are first imported.
 type sourceTree struct {
 	set      *token.FileSet
-	files    map[string][]*ast.File
-	used     map[string]map[string]int // Imported names, with their numbers of type parameters.
+	files    map[string][]*ast.File // By import path.
 	packages map[string]*types.Package
-	names    map[*types.TypeName]string
+	outer    *sourceTree // Provides the packages that this tree lacks.
+	errors   []error
 }
 
-var pathDecoration = regexp.MustCompile(`[/.]v\d+$|\bgo-|-go\b|-`)
-
-// packageName guesses the name of a package from its import path.
-func packageName(importPath string) string {
-	return path.Base(pathDecoration.ReplaceAllString(importPath, ""))
-}
-
-// parseTree reads the files below root that are built for linux/amd64, except tests and programs.
-func parseTree(root string) (*sourceTree, error) {
-	m := &sourceTree{
-		set: token.NewFileSet(), files: map[string][]*ast.File{}, used: map[string]map[string]int{},
-		packages: map[string]*types.Package{}, names: map[*types.TypeName]string{},
+func newSourceTree(set *token.FileSet) *sourceTree {
+	return &sourceTree{
+		set:      set,
+		files:    map[string][]*ast.File{},
+		packages: map[string]*types.Package{"unsafe": types.Unsafe},
 	}
+}
+
+// checkout returns the Go files of a commit. It skips the test if there is no git history.
+func checkout(t *testing.T, commit string) fs.FS {
+	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
+		t.Skip("cannot read the last release: use a clone with the full git history")
+	}
+	git := exec.Command("git", "-C", "../..", "archive", commit, "*.go", "*go.mod")
+	git.Stderr = os.Stderr
+	out, err := git.Output()
+	if err != nil {
+		t.Fatalf("git archive: %v", err)
+	}
+	files := fstest.MapFS{}
+	for archive := tar.NewReader(bytes.NewReader(out)); ; {
+		header, err := archive.Next()
+		if err == io.EOF {
+			return files
+		}
+		data, readErr := io.ReadAll(archive)
+		if err := errors.Join(err, readErr); err != nil {
+			t.Fatal(err)
+		}
+		if header.Typeflag == tar.TypeReg {
+			files[header.Name] = &fstest.MapFile{Data: data}
+		}
+	}
+}
+
+// loadTrees parses versions of this module. All get the dependencies that go.mod selects now, so
+// that an upgrade of a dependency is not a difference between them.
+func loadTrees(t *testing.T, roots ...fs.FS) (trees []*sourceTree) {
+	dependencies := newSourceTree(token.NewFileSet())
+	imports := map[string]bool{}
+	for _, root := range roots {
+		tree := newSourceTree(dependencies.set)
+		tree.outer = newSourceTree(dependencies.set)
+		tree.outer.files = dependencies.files
+		if err := tree.parseModule(root); err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range slices.Concat(slices.Collect(maps.Values(tree.files))...) {
+			for _, i := range f.Imports {
+				if p := strings.Trim(i.Path.Value, `"`); tree.files[p] == nil {
+					imports[p] = true
+				}
+			}
+		}
+		trees = append(trees, tree)
+	}
+	if err := dependencies.parseDependencies(slices.Sorted(maps.Keys(imports))); err != nil {
+		t.Fatal(err)
+	}
+	return trees
+}
+
+// parseModule adds the packages below root, except for tests, programs and nested modules.
+func (s *sourceTree) parseModule(root fs.FS) error {
 	target := build.Default
 	target.GOOS, target.GOARCH, target.CgoEnabled = "linux", "amd64", false
-	return m, fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+	target.OpenFile = func(name string) (io.ReadCloser, error) { return root.Open(name) }
+	return fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || name == "." {
 			return err
 		}
-		full, base := filepath.Join(root, name), d.Name()
+		base := d.Name()
 		if d.IsDir() {
-			_, noModule := os.Stat(filepath.Join(full, "go.mod"))
+			_, noModule := fs.Stat(root, name+"/go.mod")
 			if noModule == nil || name == "test" || base == "testdata" || base == "node_modules" || base[0] == '.' {
 				return fs.SkipDir
 			}
@@ -61,157 +121,83 @@ func parseTree(root string) (*sourceTree, error) {
 		if path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
 			return nil
 		}
-		if built, err := target.MatchFile(filepath.Dir(full), base); !built {
+		if built, err := target.MatchFile(path.Dir(name), base); !built {
 			return err
 		}
-		f, err := parser.ParseFile(m.set, full, nil, parser.SkipObjectResolution)
-		if err == nil && f.Name.Name != "main" {
-			importPath := importPrefix + path.Dir(name)
-			m.files[importPath] = append(m.files[importPath], f)
-			m.noteUses(f)
+		text, err := fs.ReadFile(root, name)
+		if err != nil {
+			return err
 		}
-		return err
+		return s.parseFile(importPrefix+path.Dir(name), name, text)
 	})
 }
 
-// noteUses records which names a file takes from its imports.
-func (m *sourceTree) noteUses(f *ast.File) {
-	imports := map[string]map[string]int{}
-	for _, i := range f.Imports {
-		p := strings.Trim(i.Path.Value, `"`)
-		if m.used[p] == nil {
-			m.used[p] = map[string]int{}
-		}
-		if i.Name != nil {
-			imports[i.Name.Name] = m.used[p]
-		} else {
-			imports[packageName(p)] = m.used[p]
-		}
+// parseDependencies adds the given packages and everything that they import. It omits those that
+// go.mod no longer provides.
+func (s *sourceTree) parseDependencies(imports []string) error {
+	if len(imports) == 0 {
+		return nil
 	}
-	ast.Inspect(f, func(n ast.Node) bool {
-		parameters := 0
-		switch x := n.(type) {
-		case *ast.BlockStmt:
-			return false
-		case *ast.IndexExpr:
-			n, parameters = x.X, 1
-		case *ast.IndexListExpr:
-			n, parameters = x.X, len(x.Indices)
-		}
-		if s, ok := n.(*ast.SelectorExpr); ok {
-			if names := imports[types.ExprString(s.X)]; names != nil {
-				names[s.Sel.Name] = max(names[s.Sel.Name], parameters)
-			}
-		}
-		return true
-	})
-}
-
-// Import checks the declarations of a package, or of a stub in which every name is a type.
-func (m *sourceTree) Import(importPath string) (*types.Package, error) {
-	if m.packages[importPath] == nil {
-		files := m.files[importPath]
-		if files == nil {
-			stub := "package " + packageName(importPath)
-			for name, n := range m.used[importPath] {
-				if n > 0 {
-					name += "[" + strings.Repeat("_ any,", n) + "]"
-				}
-				stub += "\ntype " + name + " interface{}"
-			}
-			f, err := parser.ParseFile(m.set, importPath, stub, 0)
-			if err != nil {
-				return nil, err
-			}
-			files = []*ast.File{f}
-		}
-		// Stubs cause errors in values.
-		config := types.Config{Importer: m, IgnoreFuncBodies: true, Error: func(error) {}}
-		m.packages[importPath], _ = config.Check(importPath, m.set, files, nil)
-	}
-	return m.packages[importPath], nil
-}
-
-// nameType makes signatures use dir.name for the type that it denotes, unless it has a name.
-func (m *sourceTree) nameType(dir, name string) {
-	pkg, err := m.Import(importPrefix + dir)
+	list := exec.Command("go", append([]string{"list", "-e", "-deps", "-json=ImportPath,Dir,GoFiles"}, imports...)...)
+	list.Env = append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0")
+	list.Stderr = os.Stderr
+	out, err := list.Output()
 	if err != nil {
-		return
+		return fmt.Errorf("go list: %w", err)
 	}
-	if o := pkg.Scope().Lookup(name); o != nil {
-		if t, ok := types.Unalias(o.Type()).(*types.Named); ok && m.names[t.Obj()] == "" {
-			m.names[t.Obj()] = path.Base(dir) + "." + name
+	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
+		var p struct {
+			ImportPath, Dir string
+			GoFiles         []string
 		}
-	}
-}
-
-// show describes a type without the names of parameters and of types that programs cannot name.
-func (m *sourceTree) show(t types.Type) string {
-	var parts []string
-	switch t := types.Unalias(t).(type) {
-	case *types.Named:
-		name, pkg := m.names[t.Obj()], t.Obj().Pkg()
-		if pkg == nil || m.files[pkg.Path()] == nil {
-			name, _, _ = strings.Cut(types.TypeString(t, (*types.Package).Name), "[")
-		} else if name == "" {
-			return "_"
+		if err := decoder.Decode(&p); err != nil {
+			return err
 		}
-		for argument := range t.TypeArgs().Types() {
-			name += "[" + m.show(argument) + "]"
-		}
-		return name
-	case *types.Pointer:
-		return "*" + m.show(t.Elem())
-	case *types.Slice:
-		return "[]" + m.show(t.Elem())
-	case *types.Array:
-		return fmt.Sprintf("[%d]%s", t.Len(), m.show(t.Elem()))
-	case *types.Map:
-		return "map[" + m.show(t.Key()) + "]" + m.show(t.Elem())
-	case *types.Chan:
-		return []string{"chan ", "chan<- ", "<-chan "}[t.Dir()] + m.show(t.Elem())
-	case *types.Tuple:
-		for v := range t.Variables() {
-			parts = append(parts, m.show(v.Type()))
-		}
-		return strings.Join(parts, ",")
-	case *types.Signature:
-		parameters := m.show(t.Params())
-		if t.Variadic() {
-			parameters += "..."
-		}
-		return strings.TrimSuffix("func("+parameters+")("+m.show(t.Results())+")", "()")
-	case *types.Struct:
-		return "struct"
-	case *types.Interface:
-		for method := range t.Methods() { // A new method would break implementations.
-			if method.Exported() {
-				parts = append(parts, method.Name())
+		for _, name := range p.GoFiles {
+			name = filepath.Join(p.Dir, name)
+			text, err := os.ReadFile(name)
+			if err != nil {
+				return err
 			}
-		}
-		return "interface{" + strings.Join(parts, ",") + "}"
-	case *types.TypeParam:
-		return fmt.Sprint("T", t.Index())
-	case *types.Basic:
-		if t.Kind() == types.Invalid {
-			return "_"
-		}
-		return strings.Replace(types.Typ[t.Kind()].Name(), "uint8", "byte", 1)
-	}
-	return "_"
-}
-
-// fieldNames returns the names of the fields of t and of the structs that it embeds.
-func fieldNames(t types.Type, depth int) (names []string) {
-	if p, ok := t.Underlying().(*types.Pointer); ok {
-		t = p.Elem()
-	}
-	if s, ok := t.Underlying().(*types.Struct); ok && depth > 0 {
-		for f := range s.Fields() {
-			if names = append(names, f.Name()); f.Embedded() {
-				names = append(names, fieldNames(f.Type(), depth-1)...)
+			if err := s.parseFile(p.ImportPath, name, text); err != nil {
+				return err
 			}
 		}
 	}
-	return names
+	return nil
+}
+
+// parseFile adds a file without the bodies of its functions, which would only occupy memory.
+func (s *sourceTree) parseFile(importPath, name string, text []byte) error {
+	f, err := parser.ParseFile(s.set, name, text, parser.SkipObjectResolution)
+	if err != nil || f.Name.Name == "main" {
+		return err
+	}
+	for _, d := range f.Decls {
+		if d, ok := d.(*ast.FuncDecl); ok && d.Body != nil {
+			d.Body.List = nil
+		}
+	}
+	s.files[importPath] = append(s.files[importPath], f)
+	return nil
+}
+
+// Import implements types.Importer. It collects type errors in s.errors.
+func (s *sourceTree) Import(importPath string) (*types.Package, error) {
+	switch {
+	case s.packages[importPath] != nil:
+	case s.files[importPath] != nil:
+		config := types.Config{
+			Importer: s, IgnoreFuncBodies: true, Sizes: types.SizesFor("gc", "amd64"),
+			Error: func(err error) { s.errors = append(s.errors, err) },
+		}
+		s.packages[importPath], _ = config.Check(importPath, s.set, s.files[importPath], nil)
+	case s.outer != nil:
+		return s.outer.Import(importPath)
+	case s.files["vendor/"+importPath] != nil: // The standard library has its own copies.
+		return s.Import("vendor/" + importPath)
+	default:
+		return nil, fmt.Errorf("package %s was not found", importPath)
+	}
+	return s.packages[importPath], nil
 }
