@@ -26,6 +26,9 @@ type Tests struct {
 	path    string
 }
 
+// Path returns the path of the test program.
+func (t *Tests) Path() string { return t.path }
+
 // An Outcome is the way in which a run of tests has ended.
 type Outcome int
 
