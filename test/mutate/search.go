@@ -30,8 +30,10 @@ import (
 const (
 	// controlLimit is the time limit of a test whose duration is not known yet.
 	controlLimit = 15 * time.Minute
-	// soloTests is the number of tests in the second pass for each mutation.
+	// The second pass runs up to soloTests tests for each mutation, which together normally take no
+	// longer than soloTime.
 	soloTests = 5
+	soloTime  = 5 * time.Second
 )
 
 // A search finds a failing test for each mutation that has one.
@@ -45,11 +47,13 @@ type search struct {
 	logs      string // Receives the output of failed tests.
 	progress  *progress
 
-	caught sync.Map // The IDs of the caught mutations.
+	slots  chan struct{} // Holds one value for each test that is running.
+	caught sync.Map      // The IDs of the caught mutations.
 }
 
 // measure performs all runs whose results the journal lacks.
 func (s *search) measure() error {
+	s.slots = make(chan struct{}, s.workers)
 	if err := each(s, "control pass", s.workers, s.tests, s.control); err != nil {
 		return err
 	}
@@ -98,12 +102,19 @@ func each[T any](s *search, pass string, workers int, items []T, do func(T) erro
 	return failure
 }
 
+// runInSlot runs a test as soon as fewer than s.workers are running.
+func (s *search) runInSlot(t *test, on []*mutation, limit time.Duration) (trial, error) {
+	s.slots <- struct{}{}
+	defer func() { <-s.slots }()
+	return s.run(t, on, limit)
+}
+
 // control runs a test without mutations. A failure is not recorded, so that it is tried again.
 func (s *search) control(t *test) error {
 	if s.journal.get(t, "").Verdict != "" {
 		return nil
 	}
-	r, err := s.run(t, nil, controlLimit)
+	r, err := s.runInSlot(t, nil, controlLimit)
 	switch {
 	case err != nil:
 		return err
@@ -146,7 +157,11 @@ func (s *search) where(match func(*test) bool) (tests []*test) {
 // solo runs the fastest tests that reach a mutation, with no other mutation.
 func (s *search) solo(m *mutation) error {
 	tests := s.reaching(m)
+	var spent time.Duration
 	for _, t := range tests[:min(soloTests, len(tests))] {
+		if spent += s.journal.get(t, "").Took; spent > soloTime {
+			break
+		}
 		if err := s.try(t, []*mutation{m}); err != nil {
 			return err
 		}
@@ -163,7 +178,7 @@ func (s *search) try(t *test, set []*mutation) error {
 	if len(set) == 0 {
 		return nil
 	}
-	r, err := s.run(t, set, s.limit(t))
+	r, err := s.runInSlot(t, set, s.limit(t))
 	if err != nil {
 		return err
 	}
@@ -179,8 +194,10 @@ func (s *search) try(t *test, set []*mutation) error {
 	case len(set) == 1:
 		err = s.confirm(t, set[0])
 	default:
-		half := len(reached) / 2
-		err = errors.Join(s.try(t, reached[:half]), s.try(t, reached[half:]))
+		// The halves run concurrently, because the slowest tests come last, when workers are idle.
+		half, first := len(reached)/2, make(chan error)
+		go func() { first <- s.try(t, reached[:half]) }()
+		err = errors.Join(s.try(t, reached[half:]), <-first)
 	}
 	if err != nil {
 		return err
@@ -196,12 +213,12 @@ func (s *search) limit(t *test) time.Duration { return 3*s.journal.get(t, "").To
 // by chance. The test must pass without the mutation now, and then reach it and fail again with
 // twice the time limit. It gets two attempts, because some faults depend on scheduling.
 func (s *search) confirm(t *test, m *mutation) error {
-	control, err := s.run(t, nil, s.limit(t))
+	control, err := s.runInSlot(t, nil, s.limit(t))
 	if err != nil {
 		return err
 	}
 	for attempt := 0; attempt < 2 && !control.Detected(); attempt++ {
-		r, err := s.run(t, []*mutation{m}, 2*s.limit(t))
+		r, err := s.runInSlot(t, []*mutation{m}, 2*s.limit(t))
 		if err != nil {
 			return err
 		}

@@ -131,6 +131,20 @@ func TestSurvivorsShareRuns(t *testing.T) {
 	}
 }
 
+// TestSlowTestsRunOnce checks that the second pass does not repeat slow tests for each mutation.
+func TestSlowTestsRunOnce(t *testing.T) {
+	s, runs := fakeSearch(t, t.TempDir(), func(int, []string) (bool, []string) { return false, nil })
+	run := s.run
+	s.run = func(t *test, on []*mutation, limit time.Duration) (trial, error) {
+		r, err := run(t, on, limit)
+		r.Took += soloTime + time.Second
+		return r, err
+	}
+	if verdicts(t, s); runs.Load() != 2*fakeTests {
+		t.Errorf("got %d runs, want %d", runs.Load(), 2*fakeTests)
+	}
+}
+
 // TestResume interrupts a search in the middle of a line of its journal.
 func TestResume(t *testing.T) {
 	dir := t.TempDir()
