@@ -17,6 +17,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -78,16 +80,12 @@ func start() error {
 		return err
 	}
 	defer os.RemoveAll(scratch)
-	signals, done := make(chan os.Signal, 1), make(chan error, 1)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	// After a signal, this goroutine ends with the process. The journal needs no closing.
-	go func() { done <- mutate(o, scratch, os.Stdout) }()
-	select {
-	case err := <-done:
-		return err
-	case <-signals:
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // A second signal ends the process at once.
+	if err = mutate(ctx, o, scratch, os.Stdout); ctx.Err() != nil {
 		return errors.New("interrupted: run the same command again to continue")
 	}
+	return err
 }
 
 // parseOptions reads the command line. Progress will be written to log.
@@ -130,7 +128,7 @@ func parseOptions(root string, args []string, log io.Writer) (o *options, err er
 func items(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 
 // mutate performs a measurement, and writes the report to out.
-func mutate(o *options, scratch string, out io.Writer) error {
+func mutate(ctx context.Context, o *options, scratch string, out io.Writer) error {
 	equivalent, err := readEquivalent(o.equivalent)
 	if err != nil {
 		return err
@@ -156,7 +154,12 @@ func mutate(o *options, scratch string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	s.tests, s.run = suite.tests, suite.run
+	s.tests = suite.tests
+	s.run = func(t *test, on []*mutation, limit time.Duration) (trial, error) {
+		r, err := suite.run(t, on, limit)
+		// The signal has probably ended the test too, so its result must not be recorded.
+		return r, cmp.Or(ctx.Err(), err)
+	}
 	if s.journal, err = openJournal(filepath.Join(o.dir, "journal.jsonl")); err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func TestMutate(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		if err := mutate(o, t.TempDir(), &out); err != nil {
+		if err := mutate(t.Context(), o, t.TempDir(), &out); err != nil {
 			t.Fatal(err)
 		}
 		for _, p := range patterns {
