@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/gradual"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // run is the time between Start and Stop. Its fields belong to the loop.
@@ -61,7 +60,7 @@ func (r *run) loop() {
 // write writes what waits.
 func (r *run) write() {
 	buf, cut, gap := r.k.take()
-	if gap && r.out != nil && !planted.On(planted.GapInFile) {
+	if gap && r.out != nil {
 		r.drop()
 	}
 	if cut >= 0 {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -32,9 +31,6 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	m.rememberChain()
 	last := m.index
 	m.now = max(m.now, h.Time)
-	if planted.On(planted.TimeGoesBack) {
-		m.now = h.Time
-	}
 	m.entryState = entryState{
 		runs: h.Rules, writeRefusal: m.standing(), heard: listened(m),
 		source: Source{Index: index, Time: m.now, Level: h.Rules, Own: units != nil},
@@ -112,7 +108,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		}
 		m.warmOps(ops)
 		for i := range ops {
-			if m.interrupted() && !planted.On(planted.ReplicaRunsDeferred) {
+			if m.interrupted() {
 				break
 			}
 			m.runOp(&ops[i], nobody, nil, seed, last)
@@ -248,13 +244,8 @@ func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) Result {
 			return Result{} // The reply is discarded.
 		case m.writeRefusal != NoRefusal && m.refusesWrite(&tx[i]): // Only a script gets here.
 			reply.Error(m.writeRefusal.replyInTx())
-		case m.deny > 0 && planted.On(planted.HalfTransaction) && m.refuses(&tx[i]):
-			reply.Error(errOOM)
 		default:
 			m.runCmd(&tx[i], reply, nil, seed)
-			if planted.On(planted.TransactionSplit) {
-				m.Captures().record()
-			}
 		}
 	}
 	if !scope.wanted.any() {
@@ -284,9 +275,6 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 		// A read must not advance the entry's generator, because other replicas run only the
 		// writes.
 		c.Random, c.Unlogged = seed.Fork(0x5bf03635), true
-		if planted.On(planted.ReadDrawsForWrites) {
-			c.Random = *NewRand(seed.Uint64())
-		}
 		if op.Cmd.HasEstimate() && m.lacksRoom(op) { // Earlier writes may have changed its needs.
 			c.Error(errNoReply)
 		} else {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/catalog"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 )
 
@@ -132,7 +131,7 @@ func (c Captures) addReset(sc *shardCapture, why capture.Reason) {
 func (c Captures) enter(sc *shardCapture, epoch capture.Epoch) bool {
 	if old := sc.outbox; epoch > old.Epoch {
 		sc.outbox, c.news = capture.NewOutbox(epoch, c.m.chain), true
-		if len(old.Items) > 0 && !planted.On(planted.GapUnannounced) {
+		if len(old.Items) > 0 {
 			c.addReset(sc, epoch.Reason())
 		}
 	}
@@ -208,11 +207,7 @@ func (c Captures) loaded() {
 func (c Captures) format() string {
 	b := c.m.catalog.Append(nil)
 	for _, sc := range c.all {
-		outbox := sc.outbox
-		if planted.On(planted.SnapshotWithoutOutbox) {
-			outbox.Items = nil
-		}
-		b = outbox.Append(b)
+		b = sc.outbox.Append(b)
 	}
 	return string(b)
 }

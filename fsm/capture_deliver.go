@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file writes the stream of a change capture (CHANGES CREATE), from which clients read the
@@ -108,7 +107,7 @@ func (w *streamWriter) close() {
 	if w.stream == nil {
 		return
 	}
-	if !planted.On(planted.CaptureNotTrimmed) && w.stream.TrimToSize(sc.Keep) && m.region.state.Has() {
+	if w.stream.TrimToSize(sc.Keep) && m.region.state.Has() {
 		length := strconv.AppendInt(nil, int64(w.stream.Len()), 10)
 		Region{m}.note(sc.DB, sc.key, []byte("XTRIM"), sc.key, []byte("MAXLEN"), length)
 	}

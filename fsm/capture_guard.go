@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/security"
 )
 
@@ -88,7 +87,7 @@ func (c Captures) namesStream(args [][]byte) bool {
 }
 
 func (c *frame) mayReadCapture(def *catalog.Capture) bool {
-	if c.as == nil || planted.On(planted.CaptureBypassesACL) {
+	if c.as == nil {
 		return true
 	}
 	spec := c.m.commands.Find(c.Args)
@@ -105,7 +104,7 @@ func (c *frame) mayReadCapture(def *catalog.Capture) bool {
 // and otherwise "".
 func (c Captures) backlogRefusal(ops []Op) string {
 	for _, sc := range c.all {
-		if sc.outbox.Bytes() > knob.CaptureBacklog.Of(MaxBacklog) && c.writesTo(sc, ops) && !planted.On(planted.BacklogUnbounded) {
+		if sc.outbox.Bytes() > knob.CaptureBacklog.Of(MaxBacklog) && c.writesTo(sc, ops) {
 			c.m.Stats.CaptureRejections.Add(1)
 			return fmt.Sprintf("TRYAGAIN the backlog of capture %.80q is full, nothing was executed: "+
 				"check CHANGES LIST, and restore the unavailable shard or drop the capture", sc.Name)

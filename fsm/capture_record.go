@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -116,7 +115,7 @@ func (c Captures) changed(db int, key []byte) *changedKey {
 	// Skip keys that arrive by slot migration, and the results of a cross-shard transaction that
 	// another shard has run. The shard that changed them has recorded them.
 	foreign := m.owned != nil && !m.serves(int(hashslot.Of(key))) || m.KeyLoans.lentEntry(db, string(key))
-	if foreign && !m.KeyLoans.step.has(db, key) && !planted.On(planted.ArrivalRecorded) {
+	if foreign && !m.KeyLoans.step.has(db, key) {
 		return nil
 	}
 	s.names = append(s.names, key...)
@@ -181,7 +180,7 @@ func (c Captures) replaced(db int) {
 		}
 	}
 	for i, sc := range c.all {
-		if sc.DB == db && c.Records() && !planted.On(planted.FlushUnannounced) {
+		if sc.DB == db && c.Records() {
 			c.step.flushed |= 1 << i
 		}
 	}

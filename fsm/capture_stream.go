@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -140,8 +139,7 @@ func (s captureStreams) where(match func(*catalog.Capture) bool) (found []*catal
 // writable reports whether the shard may change a stream. It may not while a cross-shard
 // transaction has locked the stream, because the transaction's result would overwrite the change.
 func (s captureStreams) writable(def *catalog.Capture, slot uint16) bool {
-	return s.m.serves(int(slot)) && s.Records() &&
-		(!s.m.KeyLoans.lentEntry(def.DB, def.Name) || planted.On(planted.LockedStreamFilled))
+	return s.m.serves(int(slot)) && s.Records() && !s.m.KeyLoans.lentEntry(def.DB, def.Name)
 }
 
 // entry returns the stream of a capture, or nil if the shard does not have it.

@@ -3,7 +3,6 @@ package fsm
 import (
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/catalog"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -154,7 +153,7 @@ func (c Captures) returning(b *runningTx) {
 func (c Captures) appendVectors(b *runningTx, back [][]HeldKey) {
 	v := c.vectors()
 	for i := range back {
-		if v != nil && len(back[i]) > 0 && !planted.On(planted.WriteBackWithoutVector) {
+		if v != nil && len(back[i]) > 0 {
 			back[i] = append(back[i], noteFor(&b.loans[i], vectorsName, v))
 		}
 	}
@@ -184,7 +183,7 @@ func (c Captures) unlocking(lo *lockSet) {
 // sent once the slots accept no more writes. The catalog defines the captures. The receiving
 // shard's copy may be outdated, and it must know them all to record the changes to its new keys.
 func (o *Outgoing) appendCaptures(dst []byte) []byte {
-	if !o.sealed || o.m.catalog.Version == 0 || planted.On(planted.MigrationWithoutCatalog) {
+	if !o.sealed || o.m.catalog.Version == 0 {
 		return dst
 	}
 	return appendField(append(dst, capturesKind), append(HearCatalog(o.m.Catalog()), o.m.Captures().vectors()...))

@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/internal/lease"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -132,7 +131,7 @@ func (c *frame) admitFenced(token int64, ops []Op) bool {
 	if !c.ownsLeaseKey(c.Args[1]) {
 		return false
 	}
-	if mark := m.Leases().mark(c.DB, c.Args[1]); !mark.IsLease() || mark.Token != token && !planted.On(planted.OldTokenAccepted) {
+	if mark := m.Leases().mark(c.DB, c.Args[1]); !mark.IsLease() || mark.Token != token {
 		m.Stats.FenceRejections.Add(1)
 		c.Error(errLeaseLost)
 		return false

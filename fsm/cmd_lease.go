@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/fsm/internal/lease"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -198,7 +197,7 @@ func (l Leases) lastToken(slot uint16) (token int64) {
 	}
 	for writer := range writers {
 		e := l.m.ks.DB(keyspace.Aside).Find(slot, lease.TokenName(slot, writer))
-		if e != nil && e.Kind() == keyspace.KindString && !planted.On(planted.LastTokenIgnored) {
+		if e != nil && e.Kind() == keyspace.KindString {
 			last, _ := keyspace.ParseInt(e.Str(nil))
 			token = max(token, last)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -160,7 +160,7 @@ func appendOp(dst []byte, op *Op, db int, now int64) ([]byte, int) {
 		args = op.Cmd.Log(args, now)
 	}
 	if op.Sent != nil && &args[0] == &op.Args[0] && len(args) == len(op.Args) {
-		if planted.Tests && !bytes.Equal(op.Sent, appendCommand(nil, args)) {
+		if knob.SelfChecks && !bytes.Equal(op.Sent, appendCommand(nil, args)) {
 			panic(fmt.Sprintf("%q were sent as %q", args, op.Sent))
 		}
 		return append(dst, op.Sent...), db

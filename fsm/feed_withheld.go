@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/internal/lease"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -41,7 +40,7 @@ func (w *withheldKeys) add(k watchedKey, exported bool) {
 
 // restricted reports whether there may be marked keys.
 func (x exports) restricted() bool {
-	return (x.m.leases.inUse() || x.m.captures.inUse()) && !planted.On(planted.LeaseExported)
+	return x.m.leases.inUse() || x.m.captures.inUse()
 }
 
 // marked reports whether a key has a mark, or had one when the operation began.

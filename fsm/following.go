@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -217,7 +216,7 @@ func (m *Machine) standing() WriteRefusal {
 	if m.following != nil {
 		return Follows
 	}
-	if m.region.state.IsCopy() && !planted.On(planted.CopyWrites) {
+	if m.region.state.IsCopy() {
 		return Elsewhere
 	}
 	return NoRefusal

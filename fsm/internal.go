@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -125,9 +124,7 @@ func own(c *frame) {
 		owned = SlotSet{}
 		if seal != "" {
 			m.Transfer.sealed = nil
-			if !planted.On(planted.LiftedSealRemembered) {
-				m.Transfer.sealedAt = 0 // a snapshot without sealed slots doesn't have the last seal
-			}
+			m.Transfer.sealedAt = 0 // a snapshot without sealed slots doesn't have the last seal
 		}
 		m.notifyReplaced() // changes in slots that leave are not seen here
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/internal/lease"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -108,7 +107,7 @@ func (l Leases) writer(key []byte) Writer {
 func (l Leases) decides(k lease.Key) bool {
 	m := l.m
 	return m.level.Has(rules.Leases) && m.following == nil && l.writer([]byte(k.Name)) != OtherRegion &&
-		(m.serves(int(k.Slot())) || planted.On(planted.ForeignLeaseExpires))
+		m.serves(int(k.Slot()))
 }
 
 // markNameSize is the length up to which the name of a mark needs no allocation.
@@ -158,7 +157,7 @@ func (l Leases) markToMaintain(db int, key []byte) lease.Mark {
 func (l Leases) changed(db int, key []byte) {
 	l.attaching.note(db, key)
 	switch mark := l.markToMaintain(db, key); {
-	case mark.IsLease() && !planted.On(planted.ChangedLeaseLives):
+	case mark.IsLease():
 		l.unmark(db, key)
 	case mark.Kind == lease.Attached && !l.m.KeyLoans.step.has(db, key):
 		l.written = append(l.written, lease.Key{DB: db, Name: string(key)})
@@ -169,7 +168,7 @@ func (l Leases) changed(db int, key []byte) {
 // one is not attached.
 func (l Leases) created(db int, key []byte) {
 	l.m.KeyLoans.step.noteCreated(db, key)
-	if l.inUse() && l.markToMaintain(db, key).Kind != lease.None && !planted.On(planted.NewKeyStaysAttached) {
+	if l.inUse() && l.markToMaintain(db, key).Kind != lease.None {
 		l.unmark(db, key)
 	}
 }
@@ -248,7 +247,7 @@ func (l Leases) settle() {
 		}
 	}
 	l.written = nil
-	if l.reindex(); l.sweep && !planted.On(planted.AttachedKeyStays) {
+	if l.reindex(); l.sweep {
 		for _, k := range l.index.Orphans(l.decides) {
 			if !m.KeyLoans.lentEntry(k.DB, k.Name) {
 				l.delete(k, 'g', "del")
@@ -287,14 +286,11 @@ func (l Leases) reindex() {
 
 // protects reports whether a key is exempt from eviction.
 func (l Leases) protects(db int, key []byte) bool {
-	return l.index.Find(db, key) != nil && l.m.level.Has(rules.Leases) && !planted.On(planted.LeaseEvicted)
+	return l.index.Find(db, key) != nil && l.m.level.Has(rules.Leases)
 }
 
 // protected returns how many of the keys that a policy covers are exempt from eviction.
 func (l Leases) protected(p Policy) int {
-	if planted.On(planted.LeaseEvicted) {
-		return 0
-	}
 	if _, _, volatile := l.index.Counts(); p.volatile() {
 		return volatile
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/fsm/internal/lease"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -62,7 +61,7 @@ func advanceLeaseClock(c *frame) {
 		return
 	}
 	clock := &c.m.leases.clock
-	if origin == c.m.previousClock || planted.On(planted.LeaseClocksMixed) {
+	if origin == c.m.previousClock {
 		clock.now += max(reading-clock.reading, 0)
 	}
 	clock.origin, clock.reading = origin, reading
@@ -124,7 +123,7 @@ func (l Leases) endEntry() {
 		if r == nil || !l.due(r) {
 			return
 		}
-		if l.m.KeyLoans.lentEntry(r.DB, r.Name) && !planted.On(planted.LockedLeaseExpires) {
+		if l.m.KeyLoans.lentEntry(r.DB, r.Name) {
 			// A cross-shard transaction has locked the lease. It expires in Leases.unlocked.
 			l.index.Postpone(r)
 			continue
@@ -142,8 +141,6 @@ func (l Leases) review(r *lease.Record) {
 	case !r.IsLease():
 	case !l.decides(r.Key):
 		l.index.Stop(r)
-	case planted.On(planted.ForeignDeadlineKept) && r.Deadline != 0:
-		l.index.Run(r, r.Deadline)
 	case !r.Running():
 		l.restart(r)
 	}

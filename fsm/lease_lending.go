@@ -4,7 +4,6 @@ import (
 	"github.com/quorate/quorate/fsm/internal/lease"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 )
@@ -67,7 +66,7 @@ func (l Leases) leaseOf(k watchedKey) (watchedKey, bool) {
 // hidesWhileLocked reports whether a key must be unreadable while a transaction has locked it.
 func (l Leases) hidesWhileLocked(k watchedKey) bool {
 	_, attached := l.leaseOf(k)
-	return attached && !planted.On(planted.LockedOrphanVisible)
+	return attached
 }
 
 // locked is called when a transaction has locked a key.

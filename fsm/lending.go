@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -89,7 +88,7 @@ func (l *KeyLoans) LentTo(db int, key []byte, writes bool) uint64 {
 
 // Borrower is like LentTo, and also returns the node that drives the transaction.
 func (l *KeyLoans) Borrower(db int, key []byte, writes bool) (number uint64, node string) {
-	if len(l.locks) == 0 || planted.On(planted.LentKeyUsed) {
+	if len(l.locks) == 0 {
 		return 0, ""
 	}
 	if l.all != nil {
@@ -375,7 +374,7 @@ func (l *KeyLoans) applyWriteBack(tx []Op, reply *resp.Writer, seed *Rand) bool 
 	// If the transaction replicates one of another region, these are its changes to this shard's
 	// slots. They are applied last, after the keys are unlocked (region_bundles.go).
 	var bundled [][]byte
-	if number == lo.number || number != 0 && planted.On(planted.OtherLoanReturned) {
+	if number == lo.number {
 		changed := make([]HeldKey, len(tx)-1)
 		for i := range changed {
 			changed[i] = heldBy(&tx[1+i])

@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -290,10 +289,8 @@ func (l *KeyLoans) endBorrowing() {
 		b.appendRecreated(back)
 	}
 	for i, changed := range back { // Even an empty write-back is needed to release the locks.
-		if !planted.On(planted.DebtForgotten) {
-			l.writeBacks = append(l.writeBacks, &pendingWriteBack{tx: b.tx, participant: b.loans[i].Group, number: b.loans[i].Number, at: l.m.index, changed: changed})
-			l.newWork = true
-		}
+		l.writeBacks = append(l.writeBacks, &pendingWriteBack{tx: b.tx, participant: b.loans[i].Group, number: b.loans[i].Number, at: l.m.index, changed: changed})
+		l.newWork = true
 	}
 }
 

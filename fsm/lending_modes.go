@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -39,7 +38,7 @@ func (k *NeededKey) mode() keyMode {
 
 // permits reports whether a command may see the value, and change it if writes is set.
 func (mode keyMode) permits(writes bool) bool {
-	return mode&valueAbsent == 0 && (!writes || mode&readLocked == 0 || planted.On(planted.ReadLockWritten))
+	return mode&valueAbsent == 0 && (!writes || mode&readLocked == 0)
 }
 
 // SetModes gives each transferred key the mode in which it was requested. Both lists have the same order.

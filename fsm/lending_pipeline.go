@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -80,7 +79,7 @@ func (p *pipelineState) continues(follows, tentative bool) bool {
 // stopPipeline skips the scripts that follow the current step, which could not run and must not be
 // overtaken. b may be nil.
 func (b *runningTx) stopPipeline() {
-	if b != nil && !planted.On(planted.PipelineOvertakes) {
+	if b != nil {
 		b.pipeline.stopped = true
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/fsm/search"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -343,7 +342,7 @@ func (m *Machine) Drop() {
 
 // serves reports whether the shard serves the slot.
 func (m *Machine) serves(slot int) bool {
-	return m.owned == nil || slot < 0 || m.owned.Has(uint16(slot)) || planted.On(planted.SlotUnchecked)
+	return m.owned == nil || slot < 0 || m.owned.Has(uint16(slot))
 }
 
 // unserved returns a slot of an operation's keys that the shard does not serve, or -1. across lists

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file plans a cross-shard operation. Such an operation runs in one shard, and the others lock
@@ -62,7 +61,7 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 	// write was acknowledged.
 	if o.runsScript() || o.writesLinks() || len(o.Also) > 0 && o.has(isRename) {
 		for i := range n.keys {
-			n.keys[i].NoValue, n.keys[i].Writes = false, n.keys[i].Writes || !planted.On(planted.ReadLockWritten)
+			n.keys[i].NoValue, n.keys[i].Writes = false, true
 		}
 	}
 	return n.keys

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/internal/panics"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -125,7 +124,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	// These are the two cases that Read describes: aged marks the first, and NeedsLog a read with
 	// something to store, such as the estimate that PFCOUNT caches. A batch that cannot be logged
 	// replies without storing it.
-	if c.aged && !planted.On(planted.ExpiredKeyComesBack) || c.NeedsLog && !u.Stale && !u.ReadOnly && (m.scratch != nil || u.storeReads(len(u.Ops) == 1)) {
+	if c.aged || c.NeedsLog && !u.Stale && !u.ReadOnly && (m.scratch != nil || u.storeReads(len(u.Ops) == 1)) {
 		u.dropSteps()
 		u.Rewind(start)
 		return false

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // WriteRefusal is why writes are refused while reads are not. What it depends on is known to
@@ -71,7 +70,7 @@ func (m *Machine) refusal(op *Op) (string, Status) {
 
 func (m *Machine) lacksMemory(op *Op) bool {
 	if op.Tx != nil {
-		return m.refusesTx(op.Tx) && !planted.On(planted.HalfTransaction)
+		return m.refusesTx(op.Tx)
 	}
 	// Other replicas run a cross-shard command as a transaction, and must make the same decision.
 	return m.refuses(op) || op.Borrowed != nil && m.refusesTx([]Op{*op})

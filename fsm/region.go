@@ -15,7 +15,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -253,7 +252,7 @@ func (r Region) setState(next *RegionState) {
 	m.region.state = next
 	// After a change of role, the streams of change captures (CHANGES CREATE) may lack changes.
 	// Restarting the captures tells their readers so.
-	if before.IsCopy() != next.IsCopy() && !planted.On(planted.RegionKeepsEpoch) {
+	if before.IsCopy() != next.IsCopy() {
 		m.Captures().restartAll(capture.Region)
 	}
 	// anew means that the region has joined, left or started over, which voids its replication
@@ -349,9 +348,7 @@ func (r Region) putHidden(slot uint16, name, value []byte) {
 	}
 	m.ks.Settle()
 	m.mix(value)
-	if !planted.On(planted.VectorStaysBehind) {
-		m.Transfer.copyAgain(keyspace.Aside, name)
-	}
+	m.Transfer.copyAgain(keyspace.Aside, name)
 }
 
 func (r Region) deleteHidden(slot uint16, name []byte) bool {
@@ -373,7 +370,7 @@ const migratedStatePrefix = "standing "
 // appendStanding adds the shard's Standing to a migration chunk, unless it was already sent.
 func (o *Outgoing) appendStanding(dst []byte) []byte {
 	s := o.m.region.state
-	if s.At() == o.sentEpoch || planted.On(planted.StandingStaysBehind) {
+	if s.At() == o.sentEpoch {
 		return dst
 	}
 	o.sentEpoch = s.Epoch

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -204,7 +203,7 @@ type arriving struct {
 // Untaken.
 func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 	m := r.m
-	if !r.State().IsCopy() && !r.State().Merges() || string(tx[0].Args[1]) != strconv.FormatUint(r.State().Epoch, 10) && !planted.On(planted.LatePieceTaken) {
+	if !r.State().IsCopy() && !r.State().Merges() || string(tx[0].Args[1]) != strconv.FormatUint(r.State().Epoch, 10) {
 		reply.Error(errMembershipChanged)
 		return
 	}
@@ -282,11 +281,10 @@ func (a *arriving) applyDelta(slot uint16, words [][]byte, commands []Op) (taken
 	var room [4]stamp.Seen
 	v := a.Vector(room[:0], slot)
 	before, at := stamp.Stamp(hexNumber(words[0])), stamp.Stamp(hexNumber(words[1]))
-	switch repeated := v.Of(at.Life()).Stamp >= at; {
-	case repeated && !planted.On(planted.RepeatedPieceTaken):
+	switch {
+	case v.Of(at.Life()).Stamp >= at:
 		return true
-	case !repeated && before.Life() != at.Life() && planted.On(planted.PieceBeforeCause):
-	case !repeated && v.Newest() != before && !planted.On(planted.PieceOutOfOrder):
+	case v.Newest() != before:
 		return false
 	}
 	return a.finish(slot, v.With(at, hexNumber(words[2])), a.runAll(slot, commands))
@@ -307,7 +305,7 @@ func (a *arriving) finish(slot uint16, v stamp.Vector, ran bool) bool {
 // overwrite with RESTORE.
 func (a *arriving) replaceSlot(slot uint16, words [][]byte, commands []Op) (taken bool) {
 	v, err := stamp.Parse(string(words[1]))
-	if err != nil || a.Vector(nil, slot).Newest() != stamp.Stamp(hexNumber(words[0])) && !planted.On(planted.LateCopyTaken) {
+	if err != nil || a.Vector(nil, slot).Newest() != stamp.Stamp(hexNumber(words[0])) {
 		return false
 	}
 	if parts := int(hexNumber(words[2])); parts > 0 {
@@ -323,9 +321,7 @@ func (a *arriving) replaceSlot(slot uint16, words [][]byte, commands []Op) (take
 			keeps[watchedKey{op.DB, string(op.Args[1])}] = true
 		}
 	}
-	if !planted.On(planted.DeletedKeyStays) {
-		a.empty(slot, func(k watchedKey) bool { return !keeps[k] })
-	}
+	a.empty(slot, func(k watchedKey) bool { return !keeps[k] })
 	return a.finish(slot, v, a.runAll(slot, commands))
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -126,7 +125,7 @@ func (r Region) applyBundled(texts [][]byte, seed *Rand) {
 	for _, text := range texts {
 		rest := wire.Reader{Rest: text}
 		epoch := rest.Bytes()
-		if !bytes.Equal(epoch, committed) && !bytes.Equal(epoch, in.tx[0].Args[1]) && !planted.On(planted.LatePieceTaken) {
+		if !bytes.Equal(epoch, committed) && !bytes.Equal(epoch, in.tx[0].Args[1]) {
 			return
 		}
 		var all []*pieces.Piece

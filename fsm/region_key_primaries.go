@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/glob"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // In an active-active database, keys that match a pattern can have a primary region ("home"), which
@@ -93,7 +92,7 @@ func (o *Op) Stewarded() (is bool) {
 // elsewhere.
 func (r Region) refuses(step *Op) (refused bool) {
 	h := r.State().Homes
-	if r.m.streaming || r.m.Transfer.bringing || planted.On(planted.CopyWrites) {
+	if r.m.streaming || r.m.Transfer.bringing {
 		return false
 	}
 	step.eachCommand(func(op *Op) {

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -182,7 +181,7 @@ func (a *arriving) mergeDelta(p *pieces.Piece) (taken bool) {
 	switch {
 	case own.Has(p.Stamp):
 		return true
-	case !p.Stamp.Life().Valid(), len(own) == 0, !own.Covers(p.Seen) && !planted.On(planted.PieceBeforeCause):
+	case !p.Stamp.Life().Valid(), len(own) == 0, !own.Covers(p.Seen):
 		return false
 	}
 	body, ok := parseBody(p.Slot, p.Body, p.Stamp)

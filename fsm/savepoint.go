@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -174,17 +173,13 @@ func (s *savepoint) saveRanges(c *frame, cmd *Command) (saved bool) {
 func (m *Machine) rollBack() {
 	s := m.savepoint
 	m.savepoint = nil
-	if !planted.On(planted.WantedKeyHalf) {
-		s.keys.Undo(m.ks)
-	}
+	s.keys.Undo(m.ks)
 	m.ks.Settle()
 	m.changed, m.hits, m.misses = s.stats.changed, s.stats.hits, s.stats.misses
 	if m.feed != nil {
 		m.feed.back(&s.feed)
 	}
-	if !planted.On(planted.RollbackRecorded) {
-		m.captures.step.clear()
-	}
+	m.captures.step.clear()
 	m.region.effects.back(s.deltas.effects, s.deltas.bytes)
 	if b := m.KeyLoans.step; b != nil {
 		for i, k := range b.order {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -144,9 +143,7 @@ func seal(c *frame) {
 	}
 	for i := range set {
 		sealed[i] |= set[i] & owned[i]
-		if !planted.On(planted.SealedSlotServed) {
-			owned[i] &^= set[i]
-		}
+		owned[i] &^= set[i]
 	}
 	m.owned, m.Transfer.sealed, m.Transfer.sealedAt = &owned, &sealed, m.index
 	m.Transfer.strangers.Store(true)
@@ -173,7 +170,7 @@ func take(c *frame) {
 		return
 	}
 	for _, t := range m.Transfer.taking {
-		if t.ticket != ticket && t.slots.meets(&set) && !later(ticket, t.ticket) && !planted.On(planted.LateAttemptAccepted) {
+		if t.ticket != ticket && t.slots.meets(&set) && !later(ticket, t.ticket) {
 			c.Error(errTakesLate)
 			return
 		}
@@ -242,7 +239,7 @@ func (tr *Transfer) runInto(tx []Op, reply *resp.Writer, seed *Rand) {
 	case err != nil || piece > t.chunks+1:
 		reply.Error(errMissingChunk)
 		return
-	case piece <= t.chunks && !planted.On(planted.PieceAppliedTwice): // A duplicate.
+	case piece <= t.chunks: // A duplicate.
 		reply.OK()
 		return
 	case tr.m.deny > 0 && tr.m.refusesTx(tx):

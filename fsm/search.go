@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/search"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 )
@@ -69,7 +68,7 @@ func (k catalogKeeper) setIndexes(r *wire.Reader) string {
 	// That stream is the only writer, so there is no conflict to detect, and a flush earlier in the
 	// same log entry may have changed the version.
 	streamed := k.m.streaming && k.m.runs.Has(rules.RedisModules)
-	if k.review(); next.Version != k.m.catalog.Version && !streamed && !planted.On(planted.CatalogUpdateLost) {
+	if k.review(); next.Version != k.m.catalog.Version && !streamed {
 		return ErrCatalogChanged
 	}
 	k.commitAll(k.m.catalog.Captures, next.Indexes)

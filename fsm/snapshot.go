@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -379,7 +378,7 @@ func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
 // view returns the saved state of a slot that is about to change, or nil if it is not needed.
 func (s *Snapshot) view(db *keyspace.DB, slot uint16) *keyspace.SlotView {
 	n := slices.IndexFunc(s.filled, func(n int) bool { return s.dbs[n] == db })
-	if int(slot) < s.next || n < 0 || !s.has(slot) || planted.On(planted.SnapshotSeesLater) {
+	if int(slot) < s.next || n < 0 || !s.has(slot) {
 		return nil
 	}
 	c := s.pending[slot]
@@ -556,7 +555,7 @@ func (m *Machine) appendState(e *rdb.Encoder) {
 	if m.region.state != nil {
 		e.Aux(auxRegion, m.region.state.format())
 	}
-	if m.Transfer.sealed != nil && !planted.On(planted.SnapshotWithoutSeals) {
+	if m.Transfer.sealed != nil {
 		e.Aux(auxSealed, m.Transfer.formatSealed())
 	}
 	if len(m.Transfer.taking) > 0 {

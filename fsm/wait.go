@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -344,7 +343,7 @@ const together = 3
 
 // enter puts the waiter behind all that came before it.
 func (w *Waiter) enter(queue *list.List) *list.Element {
-	if w.wait.Absent && !planted.On(planted.LeaseQueueJumped) {
+	if w.wait.Absent {
 		return queue.PushBack(w) // A lease can change hands several times within the margin below.
 	}
 	for e := queue.Back(); e != nil; e = e.Prev() {

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -75,7 +74,7 @@ func (a *awaitedKeys) add(hashes []KeyHash) {
 }
 
 func (a *awaitedKeys) touch(db int, key []byte) {
-	if a.hashes != nil && a.hashes[hashKey(db, key)] && !planted.On(planted.ScriptPassesWaiter) {
+	if a.hashes != nil && a.hashes[hashKey(db, key)] {
 		a.changed = true
 	}
 }

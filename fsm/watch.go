@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -110,7 +109,7 @@ func (wt *WaitingClients) Unwatch(w *Watch) {
 			delete(wt.watches.keys, k)
 		}
 	}
-	w.released = !planted.On(planted.ReleasedWatchHolds) // First, so that Dirty stays true.
+	w.released = true // First, so that Dirty stays true.
 	w.Of, w.Looks, w.Place, w.waiter, w.dirty, w.keys, w.expired = nil, false, nil, nil, false, nil, nil
 }
 
@@ -118,9 +117,7 @@ func (wt *WaitingClients) Unwatch(w *Watch) {
 func (wt *WaitingClients) BreakWatches() {
 	for _, ws := range wt.watches.keys {
 		for w := range ws {
-			if w.Break(); planted.On(planted.WatchOverLeaders) {
-				w.dirty = false
-			}
+			w.Break()
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/node/internal/placement"
@@ -104,9 +103,6 @@ func (n *Node) beginnings(m *slots.Map) map[uint32]bool {
 		return nil
 	}
 	newest, begins := n.Map(), map[uint32]bool{}
-	if planted.On(planted.OldMapBegins) {
-		newest = m
-	}
 	for id, g := range newest.Groups {
 		if slices.Contains(g.Members, n.ID()) && m.Groups[id] != nil && g.Life(n.ID()) == m.Groups[id].Life(n.ID()) {
 			begins[id] = true

@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/store"
@@ -374,9 +373,7 @@ func (s *stream) commit(op fsm.Op, bytes int) error {
 
 // miss schedules a full copy of a slot.
 func (s *stream) miss(slot uint16) {
-	if !planted.On(planted.GapIgnored) {
-		s.needsCopy.Add(slot)
-	}
+	s.needsCopy.Add(slot)
 }
 
 // wants reports whether the source's version of a slot is needed. With a single writing region,

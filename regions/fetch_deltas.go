@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // A stream replicates from a shard of another region by fetching deltas (pieces.Piece), each a
@@ -75,9 +74,6 @@ func (s *stream) receiveDeltas(ctx context.Context, a *pieces.Answer) error {
 	now, plain := []*pieces.Piece(nil), !s.state.Merges && len(waiting) == 0
 	for i := range a.Pieces {
 		p := &a.Pieces[i]
-		if planted.On(planted.HalfTransactionSeen) {
-			p.Bonds = nil
-		}
 		switch {
 		case !s.shared.Has(p.Slot):
 			return pieces.ErrForm

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/regions/roster"
 )
 
@@ -214,15 +213,13 @@ func (r *Regions) hasForked(ctx context.Context, s *state) (bool, error) {
 // switch to several writers, all regions must have identical data, and this step enables writing in
 // all of them.
 func (r *Regions) activatePrimary(ctx context.Context, s *state) error {
-	if !planted.On(planted.HeirDoesNotWait) {
-		if err := r.compare(ctx, s, func(mine, theirs stamp.Vector) bool {
-			if s.Switching() {
-				return mine.Covers(theirs) && (len(theirs) == 0 || theirs.Covers(mine))
-			}
-			return mine.Covers(theirs) || !s.Merges && s.prevails(mine, theirs)
-		}); err != nil {
-			return err
+	if err := r.compare(ctx, s, func(mine, theirs stamp.Vector) bool {
+		if s.Switching() {
+			return mine.Covers(theirs) && (len(theirs) == 0 || theirs.Covers(mine))
 		}
+		return mine.Covers(theirs) || !s.Merges && s.prevails(mine, theirs)
+	}); err != nil {
+		return err
 	}
 	return r.changeIfCurrent(s, func(region *roster.Region) error {
 		region.Ready, region.Merges = true, region.Merges || region.Switching()
@@ -232,10 +229,8 @@ func (r *Regions) activatePrimary(ctx context.Context, s *state) error {
 
 // activatePatterns is like activatePrimary, for the key patterns assigned to this region.
 func (r *Regions) activatePatterns(ctx context.Context, s *state) error {
-	if !planted.On(planted.HomeBeginsAtOnce) {
-		if err := r.compare(ctx, s, stamp.Vector.Covers); err != nil {
-			return err
-		}
+	if err := r.compare(ctx, s, stamp.Vector.Covers); err != nil {
+		return err
 	}
 	return r.changeIfCurrent(s, func(region *roster.Region) error { region.BeginKeys(); return nil })
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/store"
 )
@@ -79,7 +78,7 @@ func (r *Regions) startupTask(wanted map[any]func(context.Context)) {
 		return
 	}
 	wanted[r.sessions.startup] = func(ctx context.Context) {
-		for b := backoff(pollFast, pollNormal); !planted.On(planted.RestoredDoesNotAsk) && r.checkAtStartup(ctx) != nil && b.Sleep(ctx); {
+		for b := backoff(pollFast, pollNormal); r.checkAtStartup(ctx) != nil && b.Sleep(ctx); {
 		}
 		if ctx.Err() == nil && !r.sessions.startup.done() {
 			close(r.sessions.startup)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/regions/roster"
 )
@@ -155,18 +154,18 @@ func (r *Regions) awaitPart(ctx context.Context, t token, deadline time.Time) (b
 // has reports whether all local shards have reached t. old means that one of them replicates from a
 // source shard that t does not list.
 func (r *Regions) has(ctx context.Context, s *state, t token) (has, old bool) {
-	all, some := true, false
+	all := true
 	err := askLocal(r.opt.Server).all(ctx, pieces.AllSlots(), asking(pieces.Progressed, s.standing.View), func(a *pieces.Answer, _ pieces.Slots) error {
 		its := slices.DeleteFunc(a.Progress, func(p pieces.Progress) bool { return p.Life != t[0].Life })
 		all = all && len(its) > 0
 		for _, p := range its {
 			i := slices.IndexFunc(t, func(wanted pieces.Progress) bool { return wanted.Since == p.Since })
 			far := i >= 0 && p.Index >= t[i].Index
-			all, some, old = all && far, some || far, old || i < 0
+			all, old = all && far, old || i < 0
 		}
 		return nil
 	})
-	return err == nil && (all || some && planted.On(planted.TokenOfOneShard)), old
+	return err == nil && all, old
 }
 
 // confirm takes a token, waits until wanted other regions have reached it or the time is up, and

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -49,7 +48,7 @@ func (m *Map) settings(s *Settings) (*Map, error) {
 		maps.Copy(all.Values, m.Settings.Values)
 		maps.Copy(all.Secrets, m.Settings.Secrets)
 	}
-	if s.Revision != all.Revision+1 && !planted.On(planted.SettingsOverwritten) {
+	if s.Revision != all.Revision+1 {
 		return nil, ErrSettingsChanged
 	}
 	all.Revision = s.Revision

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -45,7 +44,7 @@ func (m *Map) shift(s *Shift) (*Map, error) {
 		return nil, fmt.Errorf("no group %d or no group %d", s.From, s.To)
 	case m.Swaps():
 		return nil, errSwaps
-	case from.Guard != s.Guard && !planted.On(planted.CalledOffShiftCounts):
+	case from.Guard != s.Guard:
 		return nil, errors.New("this slot migration step was canceled")
 	}
 	if err := m.check(s.Slots, func(group uint32) bool { return group == s.From }, "is served by another shard"); err != nil {

@@ -1,10 +1,6 @@
 package slots
 
-import (
-	"strings"
-
-	"github.com/quorate/quorate/internal/planted"
-)
+import "strings"
 
 // hashicorp/raft identifies a candidate only by the address in its request: a voter that has voted
 // in a term grants its vote again to any candidate with the same address. But nodes can report the
@@ -15,9 +11,6 @@ import (
 // Signature returns a replica's sender name in Raft messages, given its ServerID and either its
 // address or an earlier signature.
 func Signature(server, addr string) string {
-	if planted.On(planted.VoteByAddress) {
-		return Unsigned(addr)
-	}
 	return server + "@" + Unsigned(addr)
 }
 

@@ -1,10 +1,6 @@
 package slots
 
-import (
-	"errors"
-
-	"github.com/quorate/quorate/internal/planted"
-)
+import "errors"
 
 // User is a user of ACL as the control group keeps it: bytes, which need not be
 // text.
@@ -26,7 +22,7 @@ var ErrUsersChanged = errors.New("the users were changed meanwhile")
 
 // users puts the next revision of the users in the place of the present one.
 func (m *Map) users(u *Users) (*Map, error) {
-	if u.Revision != m.Users.Revision+1 && !planted.On(planted.UsersOverwritten) {
+	if u.Revision != m.Users.Revision+1 {
 		return nil, ErrUsersChanged
 	}
 	next := m.Clone()

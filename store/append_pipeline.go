@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // The Raft library normally waits for a follower's answer before it sends more entries. For a
@@ -128,9 +127,6 @@ func (p *appendPipeline) collect() {
 		}
 		err := f.Error()
 		p.t.r.noteAnswer(p.id, f.args, f.resp, err)
-		if err != nil && planted.On(planted.PipelineLossCounts) {
-			f.resp.Term, f.resp.Success, err = f.args.Term, true, nil
-		}
 		if err != nil {
 			return // The library ignores a future's error, and would count it as contact.
 		}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file connects a shard (Group) to Raft: it applies committed entries to the state machine,
@@ -141,7 +140,7 @@ func (g *Group) restore(rc io.ReadCloser) error {
 	// first means that the replica is starting. It has no state to free, and a failure is reported
 	// to the caller that opens the group (restoreErr).
 	first := g.Startup.restoresFirst.Swap(false)
-	if !first && !planted.On(planted.RestoreOverState) {
+	if !first {
 		g.opt.Loading.log.Store(0)
 		g.mu.Lock()
 		g.machine.Waiting.BreakWatches()

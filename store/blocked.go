@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // Blocked serves clients that wait for a key in a command such as BLPOP.
@@ -141,7 +140,7 @@ func (bl *Blocked) deliver(b *proposal, err error) {
 	}
 	// Wait again only if the entry certainly had no effect. Otherwise it may have popped an
 	// element.
-	again := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrOverloaded) || errors.Is(err, ErrNoSpace) || planted.On(planted.UncertainPopAgain)
+	again := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrOverloaded) || errors.Is(err, ErrNoSpace)
 	for _, u := range b.served {
 		bl.waiters.Deliver(u, err, again)
 	}
@@ -176,7 +175,7 @@ func (bl *Blocked) brings(b *proposal, op *fsm.Op) bool {
 	if op.Cmd.Categories()&command.Scripting != 0 {
 		return !b.guard.active
 	}
-	if takesOnly(op.Cmd) && (!bl.waiters.AwaitDeletion() || planted.On(planted.NewcomerGetsLease)) {
+	if takesOnly(op.Cmd) && !bl.waiters.AwaitDeletion() {
 		return false
 	}
 	var buf [16]int

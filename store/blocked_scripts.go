@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -71,7 +70,7 @@ func (g *guard) note(q *request, u *fsm.Unit) {
 func (bl *Blocked) prepare(d *draft, reqs []*request) bool {
 	u := reqs[0].unit
 	if d.guard.active {
-		return deferrable(u) || planted.On(planted.InternalDeferred)
+		return deferrable(u)
 	}
 	// A guarded entry also stops before it fills the backlog of a change capture (backlog.go).
 	mayFill := reqs[0].mayFill && d.level.Has(rules.BacklogStops)
@@ -128,9 +127,6 @@ func (bl *Blocked) deferRest(b *proposal) {
 		}
 		q.rest = nil
 		b.cut, b.upTo, b.cutPart = q, q.from+len(u.Ops)-u.Deferred, u
-		if planted.On(planted.DeferredRunsTwice) {
-			b.upTo = q.from
-		}
 		for _, later := range b.guard.parts[i+1:] {
 			b.guard.deferred = append(b.guard.deferred, later.request)
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/scratch"
 	"github.com/quorate/quorate/rules"
 )
@@ -251,7 +250,7 @@ func (g *Group) fillEntry(d *draft, reqs []*request, decidable int) (left []*req
 			return reqs[i:]
 		}
 		if w, _ := q.unit.Watched(); q.isWatched() {
-			if (i >= decidable || len(d.served) > 0) && !planted.On(planted.WatchBehindWrites) {
+			if i >= decidable || len(d.served) > 0 {
 				return reqs[i:]
 			}
 			// The change that broke the watch is committed, so only a cross-shard abort is logged.

@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 )
 
@@ -83,7 +82,7 @@ func (g *Group) lacksAfter(applied, index uint64) bool {
 	if g.raft.AppliedIndex() < index || g.pendingEntries() {
 		return true
 	}
-	if first, _ := g.logs.first(); first != 0 && first <= index && !planted.On(planted.UnwrittenApplied) {
+	if first, _ := g.logs.first(); first != 0 && first <= index {
 		return true // it waits for this replica's disk, and isn't in the log yet
 	}
 	var l raft.Log

@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // A read is answered only after a round that proves that this replica still
@@ -42,7 +40,7 @@ func (r *Replica) Confirm() error {
 	if r.serving.Load() == 0 {
 		return ErrNotLeader
 	}
-	if r.reads.lone.Load() && r.alone() || planted.On(planted.ReadWithoutRound) {
+	if r.reads.lone.Load() && r.alone() {
 		return nil
 	}
 	_, err := r.reads.share(r.distance, func() (struct{}, error) { return struct{}{}, r.ask() })
@@ -80,7 +78,7 @@ func (r *Replica) ask() error {
 			if err == nil && want.Hold > 0 && !st.Promised {
 				unbound.Store(true)
 			}
-			answers <- err == nil && (st.Term == term || planted.On(planted.AnyTermConfirms))
+			answers <- err == nil && st.Term == term
 		}
 		if want.Hold > 0 {
 			promises.AskPromise(s.ID, s.Address, limit, want, answer)

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/internal/descriptors"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/store/wal"
@@ -374,12 +373,6 @@ func (w watchedLog) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (w watchedLog) DeleteRange(min, max uint64) error {
-	// The bug needs a follower that keeps its conflicting entries, as release 0.7.0 did on a full disk.
-	if planted.On(planted.UnmatchedCommitted) && w.room() < lastEntries {
-		if first, err := w.FirstIndex(); err == nil && min > first {
-			return wal.ErrNoRoom
-		}
-	}
 	return w.disk.do("truncation of the log", func() error { return w.LogStore.DeleteRange(min, max) })
 }
 

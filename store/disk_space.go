@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store/wal"
 )
 
@@ -219,7 +218,7 @@ func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
 	case Short:
 		return slices.ContainsFunc(u.Ops, mayGrow) || unitBytes(u) > lastEntries/4
 	}
-	if !sn.crammed() || planted.On(planted.SnapshotWithoutRoom) || !slices.ContainsFunc(u.Ops, mayGrow) {
+	if !sn.crammed() || !slices.ContainsFunc(u.Ops, mayGrow) {
 		return false
 	}
 	select {

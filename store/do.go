@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file runs a batch of one client's commands (fsm.Unit) on a shard. Writes go through the Raft
@@ -192,7 +191,7 @@ func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (d
 	}
 	// A read must not see elements that are due to waiters. Another region's query is exempt,
 	// because it could end up inside an entry, and its answer must describe whole entries.
-	if g.Blocked.waiters.Due() && !fsm.AsksRegion(u) && !planted.On(planted.ReadBeforeWaiter) {
+	if g.Blocked.waiters.Due() && !fsm.AsksRegion(u) {
 		return g.serveFirst, nil
 	}
 	if g.machine.Scripting.NeedsEngine(u, g.opt.Level()) {

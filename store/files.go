@@ -13,7 +13,6 @@ import (
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/fsutil"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store/fault"
 )
 
@@ -184,7 +183,7 @@ func (f *Files) check(log hclog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("read log entry %d: %w", newest.Index, err)
 	}
-	if at.Term != newest.Term && !planted.On(planted.LogAgainstSnapshot) {
+	if at.Term != newest.Term {
 		log.Warn("dropping a log that disagrees with the newest snapshot",
 			"index", newest.Index, "log-term", at.Term, "snapshot-term", newest.Term)
 		return f.Log.DeleteRange(first, last)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/ticks"
 )
 
@@ -98,9 +97,6 @@ func (g *Group) launch(reqs []*request, growth int64) {
 	wait := g.startApply(entry)
 	g.wg.Go(func() { // Ends when Raft answers, which Replica.Close waits for.
 		_, err := wait()
-		if err == ErrNotLeader && planted.On(planted.EntryResubmitted) {
-			err = g.apply(entry)
-		}
 		took, err := g.settle(b, err)
 		switch {
 		case err == errLeft: // Its clients were already answered; see stuck.go.

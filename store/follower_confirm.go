@@ -6,8 +6,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
-
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // A follower can answer a linearizable read once it has applied the log up to the leader's
@@ -36,7 +34,7 @@ func viewOf(term uint64, leader raft.ServerID, members []raft.Server) View {
 // confirmFor is like Confirm, but leaves the proof to a follower that has this leader's view.
 func (r *Replica) confirmFor(view View) error {
 	term := r.Serving()
-	if view == viewOf(term, r.id, r.members()) || view != 0 && planted.On(planted.AnyViewConfirms) {
+	if view == viewOf(term, r.id, r.members()) {
 		return r.stillLeads(term)
 	}
 	return r.Confirm()
@@ -66,7 +64,7 @@ func (r *Replica) fetchMark(ask func(View) (Mark, error)) (Mark, error) {
 		}
 	}
 	view, need := viewOf(term, leader, members), (counted+len(others))/2+1-counted
-	if need <= 0 || planted.On(planted.FollowerWithoutMajority) {
+	if need <= 0 {
 		return ask(view)
 	}
 

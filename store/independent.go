@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // If the other replicas are distant, a shard has several entries in flight, so that a write does
@@ -68,7 +67,7 @@ func (g *Group) independent(reqs []*request) (growth int64, ok bool) {
 //   - has an operation for which anyNeedsState holds.
 func (q *request) needsState() bool {
 	u := q.unit
-	return q.alone || q.mayFill || q.from > 0 || q.position != nil && !planted.On(planted.LockOverlaps) ||
+	return q.alone || q.mayFill || q.from > 0 || q.position != nil ||
 		u.Waiter != nil || u.Held != 0 || anyNeedsState(u.Ops)
 }
 
@@ -76,8 +75,7 @@ func (q *request) needsState() bool {
 func anyNeedsState(ops []fsm.Op) bool {
 	for i := range ops {
 		op := &ops[i]
-		if op.Watch != nil && !planted.On(planted.WatchOverlaps) || op.Borrowed != nil ||
-			op.Internal() && !op.DrivesCaptures() && !planted.On(planted.LockOverlaps) || anyNeedsState(op.Tx) {
+		if op.Watch != nil || op.Borrowed != nil || op.Internal() && !op.DrivesCaptures() || anyNeedsState(op.Tx) {
 			return true
 		}
 	}
@@ -90,9 +88,7 @@ func (g *Group) fits(m *fsm.Machine, growth int64) bool {
 	if !g.Eviction.Bounded() {
 		return true
 	}
-	if !planted.On(planted.GrowthInFlightIgnored) {
-		growth += g.flight.growth.Load()
-	}
+	growth += g.flight.growth.Load()
 	return g.Eviction.orders.next.Load() == nil && m.Used()+growth <= m.Limit(0).Max
 }
 
@@ -105,7 +101,7 @@ func (g *Group) mayUnblock(reqs []*request) bool {
 	}
 	arrivals := waiters.Arrivals()
 	// A client may have blocked since the entries in flight were checked.
-	if arrivals != g.flight.arrivals && !planted.On(planted.LateWaiterOvertaken) {
+	if arrivals != g.flight.arrivals {
 		for _, b := range g.pending {
 			if !b.applied && g.Blocked.anyBrings(b.requests) {
 				return true

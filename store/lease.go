@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file implements read leases, with which a leader answers reads without a confirmation round.
@@ -89,7 +87,7 @@ func (r *Replica) loadPromise() error {
 	if err = unlessNotFound(err); err != nil {
 		return fmt.Errorf("read the longest lease: %w", err)
 	}
-	if len(b) == 8 && !planted.On(planted.PromiseForgotten) {
+	if len(b) == 8 {
 		r.lease.longest = time.Duration(binary.BigEndian.Uint64(b))
 		r.lease.promised = r.opt.Clock() + r.lease.longest
 	}
@@ -191,9 +189,6 @@ func (r *Replica) extend(got Promise, asked time.Duration) {
 	l := &r.lease
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if planted.On(planted.LeaseFromAnswer) {
-		asked = r.opt.Clock()
-	}
 	if l.renewing = false; l.transfers > 0 || got.Number < l.validFrom {
 		return
 	}
@@ -218,9 +213,7 @@ func (r *Replica) giveUpLease() (keep func()) {
 	l.requested = false
 	l.transfers++
 	l.mu.Unlock()
-	if !planted.On(planted.LeaseKeptAtHandOver) {
-		r.endLease()
-	}
+	r.endLease()
 	if p, ok := r.trans.(promiser); ok && requested {
 		back, _ := r.question(r.raft.CurrentTerm()) // Its Hold is 0.
 		others, _ := r.voters()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -114,9 +113,8 @@ func (c *leaseClock) read(v leaseView, reqs []*request) []fsm.Op {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.open.now()
-	if next := c.reading + now.Sub(c.built); runs && planted.On(planted.OutageEndsLease) {
-		c.reading = next
-	} else if runs {
+	if runs {
+		next := c.reading + now.Sub(c.built)
 		c.reading = max(c.reading, min(next, c.base+v.allowance()))
 	}
 	if c.built, c.base = now, c.reading; v.own {
@@ -153,7 +151,7 @@ func (c *leaseClock) run(stopped <-chan struct{}) {
 			c.planned.Store(v.shortest.Milliseconds())
 		})
 		var timer <-chan time.Time
-		if v.shortest > 0 && !planted.On(planted.IdleLeaseClock) {
+		if v.shortest > 0 {
 			timer = time.After(c.advance(v))
 		}
 		select {

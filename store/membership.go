@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/raftaccess"
 	"github.com/quorate/quorate/internal/retry"
 )
@@ -95,7 +94,7 @@ func (r *Replica) caughtUp(ctx context.Context, id, addr string) error {
 	if err != nil {
 		return fmt.Errorf("%w: ask node %s for its log: %w", ErrNobodyThere, id, err)
 	}
-	if (st.Term != r.raft.CurrentTerm() || st.LastIndex+caughtUpEntries < last) && !planted.On(planted.PromotedTooEarly) {
+	if st.Term != r.raft.CurrentTerm() || st.LastIndex+caughtUpEntries < last {
 		return fmt.Errorf("node %s has entry %d of %d (term %d, ours is %d)", id, st.LastIndex, last, st.Term, r.raft.CurrentTerm())
 	}
 	return nil

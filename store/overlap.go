@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // overlapLog lets a leader write an entry to its own log while the followers
@@ -175,7 +174,7 @@ func (o *overlapLog) wait() error {
 // first, or that it never will be.
 func (o *overlapLog) await(index uint64, stop <-chan struct{}) bool {
 	first, done := o.first()
-	if first == 0 || index < first || planted.On(planted.AnswerBeforeOwnDisk) {
+	if first == 0 || index < first {
 		return true
 	}
 	select {
@@ -189,7 +188,7 @@ func (o *overlapLog) await(index uint64, stop <-chan struct{}) bool {
 // committed lowers a commit index to what followers may learn: a leader applies nothing whose write is in progress.
 func (o *overlapLog) committed(index uint64) uint64 {
 	led := o.led.Load()
-	if led == nil || planted.On(planted.CommitBeforeApplied) {
+	if led == nil {
 		return index
 	}
 	if applied := o.applied(); applied < led[1] {

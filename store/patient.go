@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 )
 
@@ -31,9 +30,6 @@ func (t retryingTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddre
 		}
 		err := t.Transport.AppendEntries(id, addr, args, resp)
 		t.r.noteAnswer(id, args, resp, err)
-		if err != nil && len(args.Entries) > 0 && planted.On(planted.SilenceCountsAsStored) {
-			resp.Term, resp.Success, err = args.Term, true, nil
-		}
 		// The library would go back by one entry each time that a follower has no room for the next, down to those for which it sends a
 		// snapshot, and wait longer and longer.
 		refused := err == nil && len(args.Entries) > 0 && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term

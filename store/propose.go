@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -120,11 +119,7 @@ func (g *Group) proposeAll(reqs []*request, gather *gatherer) {
 		}
 		var err error
 		gather.bytes, b.behind = len(entry), reqs
-		if planted.On(planted.TwoInFlight) {
-			go g.commit(b, entry) // the entry's clients wait for it
-		} else {
-			gather.took, err = g.commit(b, entry)
-		}
+		gather.took, err = g.commit(b, entry)
 		// The library and its caches keep the entry's bytes.
 		entry = nil
 		if err == errLeft {

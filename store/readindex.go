@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file implements linearizable reads at followers (Raft's ReadIndex). The follower asks the
@@ -45,14 +44,14 @@ func (g *Group) MarkFor(view View) (m Mark, err error) {
 	// followers must wait for it too.
 	g.awaitReadable(nil)
 	m.Term = g.Serving()
-	if err := g.confirmFor(view); err != nil && !planted.On(planted.MarkWithoutProof) {
+	if err := g.confirmFor(view); err != nil {
 		return m, err
 	}
 	for handed := 0; ; handed++ {
 		g.mu.RLock()
 		index, due, err := g.machine.Index(), g.Blocked.waiters.Due(), cmp.Or(g.unusable, g.copying())
 		g.mu.RUnlock()
-		if err == nil && due && handed < maxWaiterRounds && !planted.On(planted.ReadBeforeWaiter) {
+		if err == nil && due && handed < maxWaiterRounds {
 			// A write may have pushed elements for which clients are blocked, as with BLPOP. Reads
 			// must not see those, so an empty entry serves the clients first.
 			err = g.propose(&fsm.Unit{})
@@ -163,9 +162,6 @@ func (g *Group) AwaitApplied(index uint64, limit time.Duration) error {
 }
 
 func (g *Group) awaitApplied(deadline time.Time, lacks func() bool) error {
-	if planted.On(planted.ReadBeforeMark) {
-		return nil
-	}
 	g.applyWaiters.waiting.Add(1)
 	defer g.applyWaiters.waiting.Add(-1)
 	for {
@@ -206,7 +202,7 @@ func (g *Group) ReadHere(u *fsm.Unit, now int64) bool {
 		u.InSteps = false
 	}()
 	defer g.mu.RUnlock()
-	if g.hides(u) && !planted.On(planted.LentKeyShown) {
+	if g.hides(u) {
 		return false
 	}
 	return g.unusable == nil && g.copying() == nil && g.machine.Read(u, now, rand.Uint64())

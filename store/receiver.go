@@ -4,8 +4,6 @@ import (
 	"io"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // hashicorp/raft departs from three of the Raft paper's rules for a follower. The receiver enforces
@@ -105,7 +103,7 @@ func lastMatched(req *raft.AppendEntriesRequest) uint64 {
 
 // commitOnlyMatched enforces rule 1. It does not modify req, which its sender may share.
 func commitOnlyMatched(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	if req.LeaderCommitIndex <= lastMatched(req) || planted.On(planted.UnmatchedCommitted) {
+	if req.LeaderCommitIndex <= lastMatched(req) {
 		return req
 	}
 	limited := *req
@@ -117,7 +115,7 @@ func commitOnlyMatched(req *raft.AppendEntriesRequest) *raft.AppendEntriesReques
 // only the entries after the snapshot, and without a previous entry to check. The skipped entries
 // are committed, so they are the same in the log of every leader whose term the library accepts.
 func (rc *receiver) skipCompacted(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	if lastMatched(req) == 0 || req.Term <= rc.conflictTerm || planted.On(planted.CompactedRefused) {
+	if lastMatched(req) == 0 || req.Term <= rc.conflictTerm {
 		return req
 	}
 	snapshot := rc.snapshotInPlaceOf(req.PrevLogEntry)

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store/wal"
 )
 
@@ -91,7 +90,7 @@ func (r *Replica) readRecovering() error {
 	if err != nil && err.Error() != errNotFound.Error() {
 		return fmt.Errorf("read whether the replica recovers: %w", err)
 	}
-	if len(reason) > 0 && !planted.On(planted.DamagedReplicaVotes) {
+	if len(reason) > 0 {
 		r.recovering.Store(true)
 		r.log.Warn("the log of this replica was damaged: it does not vote until it has caught up with a leader", "reason", string(reason))
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/raftaccess"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/simulated"
@@ -389,7 +388,7 @@ func (a *asking) wait() { a.n.Wait() }
 // before the entry entered the log (hashicorp/raft issues 300 and 561).
 func (r *Replica) applyError(err error) error {
 	switch {
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), planted.On(planted.UncertainAsRefused):
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return ErrNotLeader
 	case errors.Is(err, raft.ErrEnqueueTimeout) && !r.Leading():
 		return ErrNotLeader
@@ -495,11 +494,11 @@ func (r *Replica) leads(term uint64) bool {
 
 // prepare waits until everything committed in earlier terms is applied here, then calls OnLeader.
 func (r *Replica) prepare(ctx context.Context, term uint64) error {
-	for !r.caughtUpInTerm(ctx, term) && !planted.On(planted.ServeBeforeApplied) {
+	for !r.caughtUpInTerm(ctx, term) {
 		err := r.within(ctx, r.barrier)
 		if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			// One of an earlier term, or of an attempt before this one.
-			raftaccess.SetTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds))
+			raftaccess.SetTransferInProgress(r.raft, false)
 			continue
 		}
 		if err != nil {
@@ -507,7 +506,7 @@ func (r *Replica) prepare(ctx context.Context, term uint64) error {
 		}
 		break
 	}
-	raftaccess.SetTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds)) // one of an earlier term may never have ended
+	raftaccess.SetTransferInProgress(r.raft, false) // one of an earlier term may never have ended
 	if r.opt.OnLeader == nil {
 		return nil
 	}
@@ -569,7 +568,7 @@ func (f gatedFSM) Apply(l *raft.Log) any {
 // Snapshot implements raft.FSM. The library counts the entries that weren't applied as part of the state, and would leave them out
 // when it restores it.
 func (f gatedFSM) Snapshot() (raft.FSMSnapshot, error) {
-	if f.r.gap.Load() && !planted.On(planted.SnapshotWithGap) {
+	if f.r.gap.Load() {
 		return nil, ErrClosed
 	}
 	return f.FSM.Snapshot()

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/ticks"
 )
 
@@ -59,9 +58,7 @@ func (s *rounds[T]) share(distance func() time.Duration, ask func() (T, error)) 
 	start := time.Now()
 	s.mu.Lock()
 	s.running, s.last = s.running+1, start
-	if !planted.On(planted.ReadJoinsRunningRound) {
-		s.next = nil
-	}
+	s.next = nil
 	s.count.Add(r.reads)
 	s.mu.Unlock()
 	if r.result, r.err = ask(); r.err == nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 )
 
@@ -84,7 +83,7 @@ func (s *Search) findLocked(ref IndexRef) (*search.Index, error) {
 	switch x := s.state.machine.Search().Find(ref.DB, ref.Name); {
 	case s.state.unusable != nil || s.state.copying() != nil:
 		return nil, cmp.Or(s.state.unusable, ErrLoading)
-	case x == nil || x.Fingerprint != ref.Fingerprint && !planted.On(planted.QueryMixesSchemas):
+	case x == nil || x.Fingerprint != ref.Fingerprint:
 		return nil, ErrOtherIndex
 	case x.Err() != nil:
 		return nil, QueryError{x.Err()}
@@ -141,10 +140,8 @@ type readAttempt struct {
 
 // whenReadable confirms the leadership, and calls try under the read lock until it returns no obstacle.
 func (s *Search) whenReadable(ctx context.Context, wait time.Duration, try func(*fsm.Machine, readAttempt) error) error {
-	if !planted.On(planted.QueryUnconfirmed) {
-		if err := s.confirm(ctx); err != nil {
-			return err
-		}
+	if err := s.confirm(ctx); err != nil {
+		return err
 	}
 	at, deadline := readAttempt{now: s.state.now()}, time.Now().Add(wait)
 	for b := (retry.Backoff{Min: 100 * time.Microsecond, Max: 10 * time.Millisecond, Factor: 2}); ; {
@@ -174,11 +171,10 @@ func (s *Search) whenReadable(ctx context.Context, wait time.Duration, try func(
 // Hiding keys by the local clock would let a later primary with a slower clock show them again.
 func readObstacle(m *fsm.Machine, x *search.Index, now int64, arrival uint64, incomplete bool) error {
 	switch {
-	case !x.Built() && !incomplete && !planted.On(planted.QueryWhileBuilding):
+	case !x.Built() && !incomplete:
 		return ErrIndexBuilding
-	case m.KeyLoans.HiddenUntil(arrival) && !planted.On(planted.QueryIgnoresLocks):
+	case m.KeyLoans.HiddenUntil(arrival):
 		return ErrKeysLocked
-	case planted.On(planted.ExpiredKeyFound):
 	case x.NextExpiry() <= m.Now():
 		return errExpiring
 	case x.NextExpiry() <= now:

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -140,9 +139,6 @@ func (s *shardState) emptyLocked() {
 	none.TakeOver(s.machine)
 	s.machine.Drop()
 	s.machine, s.unusable = none, ErrLoading
-	if planted.On(planted.EmptyStateShown) {
-		s.unusable = nil
-	}
 	// Collect now, or the new state would grow while the old one still occupies memory.
 	runtime.GC()
 }

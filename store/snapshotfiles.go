@@ -21,7 +21,6 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/internal/gradual"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store/checksum"
 	"github.com/quorate/quorate/store/fault"
 )
@@ -217,7 +216,7 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 }
 
 func (r *snapshotReader) right() bool {
-	return len(r.want) == 8 && binary.BigEndian.Uint64(r.want) == ^r.crc || planted.On(planted.SnapshotNotChecked)
+	return len(r.want) == 8 && binary.BigEndian.Uint64(r.want) == ^r.crc
 }
 
 // Close implements io.Closer.

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store/checksum"
 	"github.com/quorate/quorate/store/fault"
 )
@@ -153,10 +152,7 @@ func (s *voteStore) loadLocked() error {
 	if err != nil {
 		return err
 	}
-	if planted.On(planted.OldVoteInNewTerm) {
-		last.term = term
-	}
-	if term > 0 && (!right || last.term != term) && !planted.On(planted.VoteNotWritten) {
+	if term > 0 && (!right || last.term != term) {
 		last = vote{term, []byte(unknownCandidate)}
 	}
 	s.term, s.last, s.loaded = term, last, true
@@ -180,7 +176,7 @@ func (s *voteStore) SetUint64(key []byte, n uint64) error {
 		if n == s.term {
 			return nil
 		}
-		if n < s.term && !planted.On(planted.TermGoesBack) {
+		if n < s.term {
 			return fmt.Errorf("term would go back from %d to %d", s.term, n)
 		}
 		fault.Point("term: before it is written")
@@ -202,10 +198,6 @@ func (s *voteStore) Set(key, value []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	record := append(binary.BigEndian.AppendUint64(nil, s.pending), value...)
-	if planted.On(planted.VoteNotWritten) {
-		s.last = vote{s.pending, record[8:]}
-		return nil
-	}
 	fault.Point("vote: before it is written")
 	if err := s.StableStore.Set([]byte(keyVote), checksum.Append(keyVote, record)); err != nil {
 		return err

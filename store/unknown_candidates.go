@@ -4,8 +4,6 @@ import (
 	"strconv"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // hashicorp/raft refuses to vote for a candidate that is not a voter in the local configuration.
@@ -52,10 +50,7 @@ func Ballots(r *raft.Raft) func(request any) {
 			return n
 		}
 		lastTerm := max(number("last_log_term"), number("last_snapshot_term"))
-		if planted.On(planted.StrangerRefused) {
-			return
-		}
-		if known != "" && (planted.On(planted.AnyCandidateKnown) || term > lastTerm || term == lastTerm && index > r.LastIndex()) {
+		if known != "" && (term > lastTerm || term == lastTerm && index > r.LastIndex()) {
 			head.ID = []byte(known) // The library uses the ID only to check membership.
 		}
 	}

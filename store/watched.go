@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -37,7 +36,7 @@ func (g *Group) watchesFirst(reqs []*request) (ordered []*request, decidable int
 			changes.AddDeclared(q.unit)
 		case w.Dirty() && len(q.unit.Ops) == 1: // It will be aborted.
 			first = append(first, q)
-		case changes.MayBreak(g.machine, w) && !planted.On(planted.WatchesConflict):
+		case changes.MayBreak(g.machine, w):
 			later = append(later, q)
 		default:
 			first = append(first, q)

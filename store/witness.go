@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 )
 
@@ -110,7 +109,7 @@ func (w *Witness) handOverLoop() {
 		case <-w.elected:
 		}
 		backoff := retry.Backoff{Min: handOverSoon, Max: handOverLater}
-		for w.Leading() && !planted.On(planted.WitnessLeads) {
+		for w.Leading() {
 			ctx, cancel := context.WithTimeout(w.stopped, 4*w.Replica.opt.Timeout)
 			err := w.HandOver(ctx)
 			cancel()

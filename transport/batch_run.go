@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/pin"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/store"
 )
@@ -154,7 +153,7 @@ func (s *Session) runUnit() {
 	s.out.Discard = muted && !b.unit.Scripts() // A script without a reply does not count as busy.
 	for again := true; again; {
 		err = s.runMetered(mark)
-		large := b.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) || len(s.out.Buf)-mark+b.unit.Missing > largeData()
+		large := b.unit.Missing > 0 || len(s.out.Buf)-mark+b.unit.Missing > largeData()
 		again = err == nil && large && s.out.large.awaitRoom(&b.unit, &s.out.Writer, &s.out.buffer, mark)
 	}
 	if err == nil && b.unit.FirstRetryable() >= 0 {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -49,7 +48,7 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, buffer *replyBu
 	measured := u.Missing > 0
 	u.MarkReported()
 	u.Measure, u.Missing = 0, 0
-	if measured && !(planted.On(planted.MeasuredRepliesKept) && n <= lr.charged) { // The next run writes all replies again.
+	if measured { // The next run writes all replies again.
 		out.Buf, out.Errors = out.Buf[:mark], 0
 	}
 	if n <= lr.charged || out.Discard {

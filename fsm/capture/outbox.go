@@ -3,7 +3,6 @@ package capture
 import (
 	"slices"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 )
 
@@ -36,7 +35,7 @@ func (o *Outbox) Idle() bool { return len(o.Items)+len(o.heard) == 0 }
 // Add records an operation. The outbox takes ownership of changes.
 func (o *Outbox) Add(sum uint64, changes []byte) {
 	it := Item{Sum: sum, Changes: changes}
-	if o.fresh && !planted.On(planted.ChangeBeforeCause) {
+	if o.fresh {
 		it.After, o.fresh = o.heard, false
 	}
 	o.Items, o.bytes = append(o.Items, it), o.bytes+it.Size()

@@ -1,9 +1,6 @@
 package capture
 
-import (
-	"github.com/quorate/quorate/internal/planted"
-	"github.com/quorate/quorate/internal/wire"
-)
+import "github.com/quorate/quorate/internal/wire"
 
 // This file is the receiving side of a change capture (CHANGES CREATE), a stream that reports
 // changed keys. Every shard sends batches of numbered items, each with the changes of one
@@ -38,9 +35,6 @@ func (p *Position) Advance(batches []Batch, deliver func(*Item) bool) {
 		for i := range batches {
 			b := &batches[i]
 			n, found := b.offset(p.Cursors.Of(b.Base.Source))
-			if n > 0 && planted.On(planted.ChangeDeliveredTwice) {
-				deliver(&b.Items[n-1])
-			}
 			for ; found && b.Epoch == p.Epoch && n < len(b.Items) && p.Cursors.Covers(b.Items[n].After); n++ {
 				if p.Cursors.set(b.cursor(n + 1)); !deliver(&b.Items[n]) {
 					return

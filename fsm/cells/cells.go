@@ -26,7 +26,6 @@ import (
 	"github.com/quorate/quorate/fsm/hyperloglog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // Stamps are the two timestamps of a value.
@@ -180,7 +179,7 @@ func (c *Cell) Lost() (lost []Version) {
 // remain, marked as spent.
 func (c *Cell) Clear(by stamp.Life) {
 	c.Versions, c.Times = nil, nil
-	c.Shares = slices.DeleteFunc(c.Shares, func(s Share) bool { return s.At.Life() == by || planted.On(planted.TakenShareForgotten) })
+	c.Shares = slices.DeleteFunc(c.Shares, func(s Share) bool { return s.At.Life() == by })
 	for i := range c.Shares {
 		s := &c.Shares[i]
 		s.Gone, s.Taken = s.At, s.Sum
@@ -199,8 +198,6 @@ func (c *Cell) Put(at stamp.Stamp, value []byte) {
 func (c *Cell) Renew(at stamp.Stamp) {
 	value, there := c.Value()
 	switch winner := c.winner(); {
-	case there && (planted.On(planted.ExpireWritesSums) && c.hasIncrements() || planted.On(planted.ExpireMakesValuesNew)):
-		c.Put(at, value)
 	case len(c.Versions) > 0 && c.hasIncrements():
 		c.Versions = []Version{{Stamps{at, winner.Made}, winner.Value}}
 	case there && !c.hasIncrements():

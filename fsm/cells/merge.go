@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file resolves concurrent writes to a key in an active-active database, so that all regions
@@ -45,9 +44,6 @@ func (k *Key) Merge(theirs *Key, whole bool, m Meeting) (changed bool) {
 func (c *Cell) merge(theirs *Cell, m Meeting) bool {
 	var versions, times bool
 	c.Versions, versions = mergeWrites(c.Versions, theirs.Versions, m, func(v Version) stamp.Stamp { return v.At })
-	if len(c.Versions) > 1 && planted.On(planted.LoserDropped) {
-		c.Versions = []Version{c.winner()}
-	}
 	c.Times, times = m.Times(c.Times, theirs.Times)
 	before := c.Shares
 	c.Shares = mergeShares(before, theirs.Shares, m)
@@ -115,9 +111,6 @@ func (s Share) join(other Share) Share {
 	}
 	if other.Gone > s.Gone {
 		s.Gone, s.Taken = other.Gone, other.Taken
-	}
-	if s.Gone != 0 && planted.On(planted.UnseenSumTaken) {
-		s.Taken = s.Sum
 	}
 	return s
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file replicates the progress of stream consumer groups between the regions of an
@@ -91,7 +90,7 @@ func (k *key) advanceGroup(g *keyspace.StreamGroup, to keyspace.StreamID, more i
 
 // keepUnread makes entries pending for the group's Unread consumer, with no deliveries counted.
 func (k *key) keepUnread(group []byte, ids []keyspace.StreamID) {
-	if len(ids) > 0 && !planted.On(planted.LateEntryPassed) {
+	if len(ids) > 0 {
 		k.run("XCLAIM", slices.Concat([][]byte{group, []byte(Unread), number(0)}, idWords(ids), [][]byte{[]byte("RETRYCOUNT"), number(0), []byte("FORCE"), []byte("JUSTID")})...)
 	}
 }

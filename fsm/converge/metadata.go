@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -82,7 +81,7 @@ func (s *Slot) isResponsibleFor(at stamp.Stamp) bool {
 
 // deletes reports whether this region is the one that deletes a key when these deadlines pass.
 func (s *Slot) deletes(ts cells.Times) bool {
-	return s.isResponsibleFor(ts.Longest().At) || planted.On(planted.EverybodyExpires)
+	return s.isResponsibleFor(ts.Longest().At)
 }
 
 // Deletes reports whether this region is the one that deletes the key once it has expired. The

@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file prepares local writes for the other regions of an active-active database. Commands
@@ -154,7 +153,7 @@ func (k *key) write(d *keyChanges, at stamp.Stamp, out *bodyWriter) {
 	// Below feature level 7 (without DefersExpiry), the region that set a deadline deletes the key
 	// as soon as it passes. A change of the deadline then writes all elements again, so that they
 	// survive a concurrent expiry in another region.
-	renews := d.timed && !k.DefersExpiry && !planted.On(planted.ExpireLeavesValues)
+	renews := d.timed && !k.DefersExpiry
 	switch {
 	case d.replaced:
 		k.rewrite(d, at, out)
@@ -184,11 +183,9 @@ func (k *key) deadlinesAfter(d *keyChanges, at stamp.Stamp) cells.Times {
 	switch before := k.head.times; {
 	case k.value == nil:
 		return nil
-	case k.until != 0 && !d.timed && !d.replaced && planted.On(planted.WriteLeavesTime):
-		return before
 	case k.until != 0:
 		return cells.Times{{At: at, Until: k.until}}
-	case d.timed || d.forever && !planted.On(planted.SetSaysNoTime):
+	case d.timed || d.forever:
 		return cells.Times{{At: at, Until: cells.Never}}
 	case d.replaced || before.Until() != 0:
 		return nil
@@ -389,7 +386,7 @@ func (s *Slot) tidyCell(c *cells.Cell) bool {
 // an expired key.
 func (s *Slot) tidyWhole(all *cells.Key) (did bool) {
 	_, there, _ := all.Shown()
-	if len(all.Times) > 0 && s.deletes(all.Times) && (there && !s.DefersExpiry || !there && !planted.On(planted.TimeWithoutKeyStays)) {
+	if len(all.Times) > 0 && s.deletes(all.Times) && (!there || !s.DefersExpiry) {
 		all.Times, did = nil, true
 		for i := range all.Cells {
 			all.Cells[i].Clear(s.Life)

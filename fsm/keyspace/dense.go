@@ -6,8 +6,6 @@ import (
 	"math/bits"
 	"slices"
 	"unsafe"
-
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // Name is the key of an element of a Dense. What is put into one begins with a
@@ -166,11 +164,6 @@ func (d *Dense[E]) Add(e E) int {
 	switch cells := len(d.index); {
 	case cells == 0 && len(d.items) < indexed:
 		d.tags[pos] = tagOf(d.hashAt(pos))
-		if planted.On(planted.OrderFromHash) && d.tags[pos] < d.tags[0] {
-			d.items[0], d.items[pos] = d.items[pos], d.items[0]
-			d.tags[0], d.tags[pos] = d.tags[pos], d.tags[0]
-			return 0
-		}
 	case len(d.items)*4 <= cells*3:
 		d.place(d.hashAt(pos), uint32(pos+1))
 	case cells == 1<<smallBits:

@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/search/schema"
 	"github.com/quorate/quorate/fsm/search/text"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -74,9 +73,6 @@ func (x *Index) cost(d *document) int64 {
 // reindex makes the index reflect the entry of a key, which may be nil. It retains key.
 func (x *Index) reindex(key string, e *keyspace.Entry) {
 	old := x.byKey[key]
-	if e == nil && planted.On(planted.DeletedKeyFound) {
-		return
-	}
 	if old != nil {
 		x.withdraw(old)
 	}

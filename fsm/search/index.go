@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/search/schema"
 	"github.com/quorate/quorate/internal/panics"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/vector"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -184,7 +183,7 @@ func (x *Index) preserve(key string, e *keyspace.Entry) {
 	if len(x.readers.versions) == 0 {
 		return
 	}
-	if d := x.byKey[key]; d != nil && x.readers.canSee(d) && !planted.On(planted.QuerySeesLaterValue) {
+	if d := x.byKey[key]; d != nil && x.readers.canSee(d) {
 		value := e.Clone()
 		d.value = &value
 	}

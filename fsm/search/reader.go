@@ -13,13 +13,12 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 	"github.com/quorate/quorate/fsm/search/meter"
 	"github.com/quorate/quorate/internal/panics"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file gives a search query a consistent view of an index, although the query releases the
 // shard's lock at intervals to let writes run. A Reader registers the index's version, and copies
 // the set of current document numbers. Writes then keep the old version of each document that an
-// open Reader can see. The planted conditions enable deliberate bugs that tests must detect.
+// open Reader can see.
 
 // readers tracks the open Readers of an index. A caller with the exclusive lock needs no other.
 type readers struct {
@@ -76,13 +75,13 @@ type Reader struct {
 // slots. pause is called at short intervals. It may release the lock, and must hold it when it returns.
 func (x *Index) Open(serves func(slot uint16) bool, pause func() error) *Reader {
 	r := &Reader{x: x, version: x.version, now: x.now, visible: x.live.Clone(), size: x.docs.size, totals: x.totals}
-	r.expired = x.due() != nil && !planted.On(planted.ExpiredKeyFound)
+	r.expired = x.due() != nil
 	r.faded = r.expired && x.overdue(fades) != nil
 	r.m.Pause = func() error {
 		err := pause()
 		return cmp.Or(err, x.err)
 	}
-	if serves != nil && !planted.On(planted.ForeignSlotFound) {
+	if serves != nil {
 		r.serves, r.totals = serves, totals{}
 		for slot, t := range x.bySlot {
 			if serves(slot) {

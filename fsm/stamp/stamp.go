@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // Life identifies an incarnation of a region, which lasts until the region is restored or removed.
@@ -50,9 +48,6 @@ func First(l Life) Stamp { return 1<<lifeBits | Stamp(l) }
 // Next returns the timestamp for a write at now (Unix ms) to a slot whose newest timestamp is
 // above. The result is greater than above even if the clock is behind.
 func Next(now int64, above Stamp, l Life) Stamp {
-	if planted.On(planted.StampFromClock) {
-		above = 0
-	}
 	return max(Stamp(now)<<counterBits, above>>lifeBits+1)<<lifeBits | Stamp(l)
 }
 

@@ -7,6 +7,9 @@ import "time"
 // A Knob names an internal limit that test builds can lower, so that small inputs take the paths of
 // large ones (on.go). This file is for ordinary builds, where the calls compile to their arguments.
 
+// SelfChecks enables checks of invariants that are too expensive for this build.
+const SelfChecks = false
+
 // Of returns the value of the limit, which in this build is always its production value.
 func (Knob) Of(production int) int { return production }
 

@@ -10,6 +10,9 @@ import (
 // This file is for test builds. A Knob names an internal limit that tests can lower with the
 // environment variable QUORATE_KNOBS, so that small inputs take the paths of large ones.
 
+// SelfChecks enables checks of invariants that are too expensive for an ordinary build.
+const SelfChecks = true
+
 var chosen = func() values {
 	v, err := parse(os.Getenv(Env))
 	if err != nil {

@@ -17,7 +17,6 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/descriptors"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store/checksum"
@@ -139,7 +138,7 @@ func ReadIdentity(dir string) (*Identity, error) {
 	if id.State, err = checksum.DecodeJSON(text, id); err == nil {
 		err = id.check()
 	}
-	if err == nil && id.Version > rules.Newest && !planted.On(planted.NewerDataOpened) {
+	if err == nil && id.Version > rules.Newest {
 		return nil, &rules.UnknownError{What: "the data in " + dir, Level: id.Version, Release: id.Needs}
 	}
 	if err != nil {

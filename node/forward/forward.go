@@ -18,7 +18,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -291,7 +290,7 @@ func (f *Group) verdict(err error, repeat bool) dispatch.Verdict {
 	switch {
 	case errors.Is(err, store.ErrClosed) && f.id != First && !f.fw.stopping(): // The replica has been removed.
 	case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrNoQuorum):
-	case errors.Is(err, store.ErrUncertain) && (repeat || planted.On(planted.UncertainWriteAgain)):
+	case errors.Is(err, store.ErrUncertain) && repeat:
 	default:
 		return dispatch.Final(err)
 	}

@@ -4,7 +4,6 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/internal/shardrpc"
 )
 
@@ -93,7 +92,7 @@ func (s *serving) dropNode(id string) (watches []*fsm.Watch, waits []*fsm.Waiter
 		}
 	}
 	for of, w := range s.waits {
-		if of.node == id && !planted.On(planted.WaitOutlivesNode) {
+		if of.node == id {
 			waits = append(waits, w)
 			delete(s.waits, of)
 		}

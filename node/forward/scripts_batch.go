@@ -6,7 +6,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
@@ -122,8 +121,6 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 		p.Begin(u, ops)
 		switch err := s.fw.opt.Pipeline(&p); {
 		case err == nil:
-		case planted.On(planted.UncertainBatchAgain) && round <= fullRounds:
-			continue
 		case next == from:
 			return err
 		default:

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/resp"
@@ -331,7 +330,7 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 			n := resp.Len(rest) // 0 for a blocked command.
 			replies[step], rest = rest[:n:n], rest[n:]
 		}
-		if p.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) {
+		if p.unit.Missing > 0 {
 			u.Missing += len(rest) // An incomplete reply, which the next run needs memory for.
 		}
 	}

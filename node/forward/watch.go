@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -56,7 +55,7 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		created, err := f.call(ctx, to, SvcWatch, appendWatch(nil, held.number, db, keys))
 		// The primary drops its watches with the connection. If it has acknowledged this watch
 		// before and now reports it as newly created, the watch lacks the earlier keys.
-		if held.confirmed && (err != nil || len(created) > 0) && !planted.On(planted.DroppedWatchExtended) {
+		if held.confirmed && (err != nil || len(created) > 0) {
 			w.Break()
 		}
 		if err != nil {
@@ -116,7 +115,7 @@ func (f *Group) breakWatches(u *fsm.Unit) {
 		f.mu.Lock()
 		_, there := f.watches[w]
 		f.mu.Unlock()
-		if there && !planted.On(planted.RelayedWatchForgotten) {
+		if there {
 			w.Break()
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // ONCE makes a command or transaction safe to retry: a repeated call gets the stored reply. This
@@ -17,7 +16,7 @@ import (
 // wrappedBroadcast returns a command for all shards that op wraps, or nil. SCRIPT LOAD does not
 // count, because the other shards fetch a script when they need it.
 func wrappedBroadcast(op *fsm.Op) *fsm.Op {
-	if op.Cmd == nil || !fsm.Wraps(op.Cmd) || planted.On(planted.OnceOnOneShard) {
+	if op.Cmd == nil || !fsm.Wraps(op.Cmd) {
 		return nil
 	}
 	inner, _ := op.Wrapped()

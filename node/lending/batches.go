@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -342,7 +341,7 @@ func keysOfAll(units []*fsm.Unit) []fsm.NeededKey {
 	}
 	for i := range all {
 		all[i].NoValue = all[i].NoValue && !scripts // A script may read the other members' keys.
-		all[i].Writes = all[i].Writes || writesAny && !planted.On(planted.ReadLockWritten)
+		all[i].Writes = all[i].Writes || writesAny
 	}
 	return all
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // A client may pipeline many scripts whose keys span shards (an fsm.Pipeline). To save commits,
@@ -107,9 +106,6 @@ func (s *operation) noteLoans(loans []fsm.Loan) {
 // awaitedAt returns the hashes of the keys on which clients are blocked at the participants. They
 // go into the round's entry, so that the coordinating shard stops after a script changes one.
 func awaitedAt(loans []fsm.Loan) (hashes []fsm.KeyHash) {
-	if planted.On(planted.RemoteWaiterIgnored) {
-		return nil
-	}
 	for i := range loans {
 		hashes = append(hashes, loans[i].Awaited...)
 	}

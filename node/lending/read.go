@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/budget"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/rules"
@@ -320,9 +319,6 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 		return true, nil
 	}
 	same, err := l.unchanged(looks)
-	if planted.On(planted.TwoMomentsRead) {
-		same = true
-	}
 	if !same {
 		u.Rewind(mark)
 		return false, err

@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
@@ -433,7 +432,7 @@ func (l *Coordinator) notRun(r *prepared, outcomes []fsm.Outcome, err error) err
 	switch {
 	case errors.Is(err, store.ErrUncertain), err == nil && (outcomes[0] == fsm.TxUnknown || outcomes[0] == fsm.TxOver):
 		l.ticks.forget(r.tx.Home)
-		if !planted.On(planted.UncertainGivenBack) && !l.neverRan(r.tx, &r.loans[0]) {
+		if !l.neverRan(r.tx, &r.loans[0]) {
 			return store.ErrUncertain
 		}
 		err = errRetry

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // This file has the state transitions of one region in multi-region replication. No Raft group
@@ -123,7 +122,7 @@ func (r *Region) Others() []Member {
 // Lost records that the region may have lost acknowledged writes. It has no effect on a secondary
 // region, which simply fetches them again.
 func (r *Region) Lost() {
-	if (r.IsHome() || r.Merges && !r.Out) && !planted.On(planted.RestoredHomeGoesOn) {
+	if r.IsHome() || r.Merges && !r.Out {
 		r.Restored, r.Ready = true, r.Ready && !r.IsHome()
 	}
 }
@@ -138,7 +137,7 @@ func (r *Region) Renew() error {
 		return ErrNoLives
 	}
 	r.Life, r.Member(r.ID).Life, r.Restored = life, life, false
-	r.Regains = r.Merges && !planted.On(planted.RestoredWritesAtOnce)
+	r.Regains = r.Merges
 	if r.IsHome() {
 		r.MoveHome(r.ID)
 	}

@@ -23,7 +23,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // Member describes one region of the database.
@@ -187,9 +186,6 @@ func (r *Roster) Admit(name string, addrs []string) (stamp.Life, error) {
 	for _, m := range r.Members {
 		place = max(place, m.Place+1)
 	}
-	if planted.On(planted.JoinerComesFirst) {
-		place = -place
-	}
 	for region := range stamp.Regions {
 		taken := slices.ContainsFunc(r.Members, func(m Member) bool { return m.ID.Region() == region })
 		// Half of a number's incarnations are reserved for restores.
@@ -256,7 +252,7 @@ func (r *Roster) merge(other *Roster) {
 		}
 	}
 	switch {
-	case other.outranks(r) != (planted.On(planted.FormerHomeReturns) && r.Term != other.Term):
+	case other.outranks(r):
 		r.Home, r.Term, r.Former, r.Ready, r.All = other.Home, other.Term, other.Former, other.Ready, other.All
 	case !r.outranks(other):
 		r.Ready = r.Ready || other.Ready

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/quorate/quorate/internal/planted"
 )
 
 const (
@@ -177,9 +175,6 @@ func openSegment(fs fileSystem, path string, first uint64) (*segment, error) {
 // counts as part of this node's log. What a failed sync has left in the page
 // cache alone is forgotten.
 func (s *segment) fromDisk() error {
-	if planted.On(planted.FoundLogNotSynced) {
-		return nil
-	}
 	if err := errors.Join(s.file.Datasync(), s.file.Forget()); err != nil {
 		return fmt.Errorf("sync the log at %s: %w", s.path, err)
 	}

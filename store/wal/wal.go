@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/store/fault"
@@ -383,9 +382,8 @@ func (w *WAL) put(s *segment, off int64, b []byte, clean bool) (durable bool, er
 	}
 	durable, err = s.write(off, b, clean && w.sync() == Always)
 	if err == nil && !durable && w.sync() == Always {
-		if durable = true; !planted.On(planted.LogNotSynced) {
-			err = datasync(s.file)
-		}
+		durable = true
+		err = datasync(s.file)
 	}
 	fault.Point("log: after a batch is written")
 	return durable, err

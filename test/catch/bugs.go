@@ -1,218 +1,130 @@
 package main
 
-import "github.com/quorate/quorate/internal/planted"
+import (
+	"embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+)
 
-// tests are some of a package's tests.
+// This file reads the planted bugs, which the directory bugs lists by subject. A bug looks like
+// this:
+//
+//	# An optional comment.
+//	bug: a follower confirms a read with only the leader and itself
+//	test: test/sim TestFollowerReadInMinority
+//	file: store/follower_confirm.go
+//	- if need <= 0 {
+//	+ if need <= 0 || PLANTED {
+//
+// Each "test:" line names a package and some of its tests. They are tried in this order until one
+// fails. Each "file:" line begins an edit, written as in a diff: "- " marks original text, "+ "
+// faulty text, and two spaces text that belongs to both. PLANTED stands for a condition that is true
+// while this bug is enabled. While it is false, the faulty text must behave like the original.
+//
+// The original text must occur exactly once in its file. It may begin and end within a line, and
+// its indentation does not matter. Keep it short, so that it survives changes to the code around it.
+// Patch files would need no parser, but their context and line numbers go out of date much sooner.
+
+//go:embed bugs/*.txt
+var bugFiles embed.FS
+
+// placeholder stands for a bug's switch in its faulty text.
+const placeholder = "PLANTED"
+
+// A bug is a deliberate fault. It violates an invariant of docs/architecture.md or of a package
+// comment, or disables the workaround for a bug in a library.
+type bug struct {
+	sentence string // What the program does wrong. It identifies the bug.
+	tests    []tests
+	edits    []edit
+}
+
+// tests names some of a package's tests.
 type tests struct {
-	pkg string
-	run string // names, separated by "|"
+	pkg   string
+	names []string
 }
 
-// entry is a bug and the tests that ought to find it, in the order in which they are tried.
-type entry struct {
-	bug   planted.Bug
-	tests []tests
+// An edit replaces one place in a source file.
+type edit struct {
+	at               string // Where the edit is defined, as FILE:LINE.
+	file             string // Relative to the module.
+	original, faulty []string
 }
 
-func sim(run string) tests { return tests{"test/sim", run} }
+// readBugs returns the bugs in the files bugs/*.txt.
+func readBugs(files fs.FS) (bugs []bug, err error) {
+	names, err := fs.Glob(files, "bugs/*.txt")
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		text, err := fs.ReadFile(files, name)
+		if err != nil {
+			return nil, err
+		}
+		var subject []bug
+		for i, line := range strings.Split(string(text), "\n") {
+			at := fmt.Sprintf("%s:%d", name, i+1)
+			if sentence, ok := strings.CutPrefix(line, "bug: "); ok {
+				subject = append(subject, bug{sentence: sentence})
+			} else if line == "" || line[0] == '#' {
+				continue
+			} else if len(subject) == 0 || !subject[len(subject)-1].addLine(at, line) {
+				return nil, fmt.Errorf("%s: unexpected line %q: see bugs.go for the format", at, line)
+			}
+		}
+		bugs = append(bugs, subject...)
+	}
+	return bugs, checkComplete(bugs)
+}
 
-// processTests are tests with servers of their own, on machines. They need root, or user namespaces.
-const processTests = "test/e2e/cluster"
+// addLine adds a line of the bug's definition, and reports whether it is valid there.
+func (b *bug) addLine(at, line string) bool {
+	switch words := strings.Fields(line); {
+	case strings.HasPrefix(line, "test: ") && len(words) > 2:
+		b.tests = append(b.tests, tests{pkg: words[1], names: words[2:]})
+		return true
+	case strings.HasPrefix(line, "file: ") && len(words) == 2:
+		b.edits = append(b.edits, edit{at: at, file: words[1]})
+		return true
+	case len(b.edits) == 0 || len(line) < 3:
+		return false
+	}
+	e, text := &b.edits[len(b.edits)-1], strings.TrimSpace(line[2:])
+	switch line[:2] {
+	case "- ":
+		e.original = append(e.original, text)
+	case "+ ":
+		e.faulty = append(e.faulty, text)
+	case "  ":
+		e.original, e.faulty = append(e.original, text), append(e.faulty, text)
+	default:
+		return false
+	}
+	return true
+}
 
-func e2e(run string) tests { return tests{processTests, run} }
-
-var bugs = []entry{
-	{planted.ReadWithoutRound, []tests{sim("TestPausedLeader")}},
-	{planted.AnyTermConfirms, []tests{{"store", "TestConfirmedInItsTermOnly"}}},
-	{planted.ServeBeforeApplied, []tests{{"store", "TestServesWhatIsApplied"}}},
-	{planted.MarkWithoutProof, []tests{sim("TestCutOffLeaderSendsNoMark")}},
-	{planted.ReadBeforeMark, []tests{sim("TestReplicaReadsWhatIsNew")}},
-	{planted.LeaseFromAnswer, []tests{sim("TestLeaseCountsFromQuestion")}},
-	{planted.LeaseKeptAtHandOver, []tests{sim("TestLeaseEndsAtHandOver")}},
-	{planted.PromiseForgotten, []tests{sim("TestPromiseOutlivesProcess")}},
-	{planted.UnwrittenApplied, []tests{{"store", "TestUnwrittenIsNotApplied"}}},
-	{planted.ExpiredKeyComesBack, []tests{sim("TestExpiredForAll")}},
-	{planted.TwoMomentsRead, []tests{{"node/lending", "TestFaults"}}},
-	{planted.ReadBeforeWaiter, []tests{sim("TestHandedOverUnseen")}},
-	{planted.EmptyStateShown, []tests{{"store", "TestRestoreDropsFirst"}}},
-
-	{planted.OldTokenAccepted, []tests{{"fsm", "TestLeaseClock"}}},
-	{planted.ChangedLeaseLives, []tests{{"fsm", "TestLeaseInCrossShardTransactions"}}},
-	{planted.LockedLeaseExpires, []tests{{"fsm", "TestLeaseInCrossShardTransactions"}}},
-	{planted.LastTokenIgnored, []tests{{"fsm", "TestLeaseMigrates"}}},
-	{planted.LeaseClocksMixed, []tests{{"fsm", "TestLeaseClock"}}},
-	{planted.ForeignDeadlineKept, []tests{{"fsm", "TestLeaseMigrates"}}},
-	{planted.ForeignLeaseExpires, []tests{{"fsm", "TestLeaseMigrates"}}},
-	{planted.IdleLeaseClock, []tests{sim("TestLeaseExpiresOnTime")}},
-	{planted.OutageEndsLease, []tests{sim("TestLeaseSurvivesOutage")}},
-	{planted.AttachedKeyStays, []tests{{"fsm", "TestLeaseClock"}}},
-	{planted.NewKeyStaysAttached, []tests{{"fsm", "TestLeaseInCrossShardTransactions"}}},
-	{planted.LockedOrphanVisible, []tests{{"fsm", "TestLeaseInCrossShardTransactions"}}},
-	{planted.LeaseQueueJumped, []tests{sim("TestLeaseWaitersAreServedInOrder")}},
-	{planted.NewcomerGetsLease, []tests{sim("TestLeaseWaitersAreServedInOrder")}},
-	{planted.LeaseEvicted, []tests{{"fsm", "TestLeaseWhenMemoryIsFull"}}},
-	{planted.LeaseExported, []tests{{"fsm", "TestLeasesAmongRandomCommands"}}},
-
-	{planted.ChangeDeliveredTwice, []tests{{"fsm", "TestCaptureAcrossShards"}}},
-	{planted.ArrivalRecorded, []tests{{"fsm", "TestCaptureAcrossShards"}}},
-	{planted.SnapshotWithoutOutbox, []tests{{"fsm", "TestCaptureAcrossShards"}}},
-	{planted.LockedStreamFilled, []tests{{"fsm", "TestCaptureAcrossShards"}}},
-	{planted.MigrationWithoutCatalog, []tests{{"fsm", "TestCaptureAcrossShards"}}},
-	{planted.ChangeBeforeCause, []tests{{"fsm", "TestCaptureAcrossShards"}}},
-	{planted.WriteBackWithoutVector, []tests{{"fsm", "TestCaptureAcrossShards"}}},
-	{planted.TransactionSplit, []tests{{"fsm", "TestCaptureAcrossShards"}}},
-	{planted.RollbackRecorded, []tests{{"fsm", "TestCaptureAtCoordinatingShard"}}},
-	{planted.TrimUnannounced, []tests{{"fsm", "TestCaptureAnnouncesGaps"}}},
-	{planted.CaptureNotTrimmed, []tests{{"fsm", "TestCaptureAnnouncesGaps"}}},
-	{planted.FlushUnannounced, []tests{{"fsm", "TestCapturedEntries"}}},
-	{planted.GapUnannounced, []tests{{"fsm", "TestCaptureAfterLostEntries"}}},
-	{planted.RegionKeepsEpoch, []tests{{"fsm", "TestCaptureInNewPrimaryRegion"}}},
-	{planted.CaptureBypassesACL, []tests{{"fsm", "TestCapturePermissions"}}},
-	{planted.BacklogUnbounded, []tests{{"fsm", "TestCaptureBacklog"}}},
-	{planted.HeadDoesNotWait, []tests{sim("TestCaptureHead")}},
-	{planted.LossUnreported, []tests{sim("TestCaptureResetsAfterNotedLoss")}},
-
-	{planted.SilenceCountsAsStored, []tests{sim("TestAloneAcknowledgesNothing")}},
-	{planted.AnswerBeforeOwnDisk, []tests{sim("TestSlowDiskOfLeader")}},
-	{planted.CommitBeforeApplied, []tests{{"store", "TestCommittedWhenApplied"}, sim("TestSlowDiskOfLeader")}},
-	{planted.UncertainAsRefused, []tests{sim("TestWriteOfUnknownOutcome")}},
-	{planted.UncertainWriteAgain, []tests{sim("TestForwardedOnce")}},
-	{planted.UncertainPopAgain, []tests{sim("TestPopOfUnknownOutcome")}},
-	{planted.WatchesConflict, []tests{sim("TestWatchedTransactionsShareEntries")}},
-	{planted.WatchBehindWrites, []tests{sim("TestWatchBehindWrite")}},
-	{planted.WaitOutlivesNode, []tests{sim("TestWaitEndsWithNode")}},
-	{planted.WatchOverLeaders, []tests{sim("TestWatchOverLeaders")}},
-	{planted.RelayedWatchForgotten, []tests{sim("TestRelayedWatch")}},
-	{planted.HalfTransaction, []tests{{"fsm", "TestScriptsOutOfMemory"}}},
-	{planted.UncertainGivenBack, []tests{{"node/lending", "TestFaults"}}},
-	{planted.TwoInFlight, []tests{sim("TestOneEntryInFlight")}},
-	{planted.WatchOverlaps, []tests{sim("TestWatchAmongOverlappingEntries")}},
-	{planted.LockOverlaps, []tests{sim("TestWriteBehindKeyLock")}},
-	{planted.GrowthInFlightIgnored, []tests{sim("TestMemoryLimitCountsEntriesInFlight")}},
-	{planted.LateWaiterOvertaken, []tests{sim("TestWaiterArrivesDuringPush")}},
-	{planted.EntryResubmitted, []tests{sim("TestExpiryAfterFailedTransfer")}},
-	{planted.PipelineLossCounts, []tests{sim("TestBrokenPipelineCommitsNothing")}},
-	{planted.ReadJoinsRunningRound, []tests{sim("TestLateReadGetsItsOwnRound")}},
-	{planted.AnyViewConfirms, []tests{sim("TestMarkForAnotherView")}},
-	{planted.FollowerWithoutMajority, []tests{sim("TestFollowerReadInMinority")}},
-
-	{planted.TimeGoesBack, []tests{{"fsm", "TestTimeNeverGoesBack"}}},
-	{planted.ReadDrawsForWrites, []tests{{"fsm", "TestReadsDrawTheirOwn"}}},
-	{planted.OrderFromHash, []tests{{"fsm/keyspace", "TestDenseAgainstModel"}}},
-	{planted.SnapshotSeesLater, []tests{{"fsm", "TestSnapshotWhileWriting"}}},
-	{planted.SnapshotWithoutSeals, []tests{{"fsm", "TestSnapshotKeepsSeals"}}},
-	{planted.SnapshotWithGap, []tests{{"store", "TestNoSnapshotWithGap"}}},
-	{planted.LiftedSealRemembered, []tests{{"fsm", "TestLiftedTwice"}}},
-	{planted.RestoreOverState, []tests{{"store", "TestRestoreDropsFirst"}}},
-	{planted.DifferentReplicaStays, []tests{{"node/internal/storage", "TestJudge"}}},
-	{planted.AllGiveUp, []tests{{"node", "TestOneReplicaGivesUpAtATime"}}},
-	{planted.UnsoundOutvotes, []tests{{"node", "TestUnsoundReplicaHasNoSay"}}},
-	{planted.LeaderIsRight, []tests{{"node", "TestDivergedLeader"}}},
-	{planted.GapInFile, []tests{{"aof", "TestKeeperTrouble"}}},
-
-	{planted.SealedSlotServed, []tests{{"fsm", "TestSeals"}}},
-	{planted.SlotUnchecked, []tests{{"fsm", "TestSeals"}}},
-	{planted.LastKeysNotSent, []tests{sim("TestMovedWhileWritten")}},
-	{planted.CalledOffShiftCounts, []tests{{"slots", "TestShiftCalledOff"}}},
-	{planted.MovedKeyComesBack, []tests{sim("TestMovedKeyStaysExpired")}},
-	{planted.LateAttemptAccepted, []tests{{"fsm", "TestLateAttempts"}}},
-	{planted.PieceAppliedTwice, []tests{{"fsm", "TestMovedKeysAreWhole"}}},
-	{planted.LeftKeysStay, []tests{{"node", "TestLeftKeysGo"}}},
-
-	{planted.LentKeyUsed, []tests{{"store", "TestLendingFitsSerialOrder"}}},
-	{planted.WantedKeyHalf, []tests{{"fsm", "TestScriptWantsKeys"}}},
-	{planted.ScriptPassesWaiter, []tests{{"store", "TestGuardedEntries"}, sim("TestScriptsYieldToWaiters")}},
-	{planted.ReplicaRunsDeferred, []tests{sim("TestScriptsYieldToWaiters")}},
-	{planted.DeferredRunsTwice, []tests{{"store", "TestGuardedEntries"}}},
-	{planted.InternalDeferred, []tests{{"store", "TestGuardedEntries"}}},
-	{planted.PipelineOvertakes, []tests{sim("TestScriptBatchKeepsOrder")}},
-	{planted.RemoteWaiterIgnored, []tests{sim("TestScriptsYieldToWaiters")}},
-	{planted.UncertainBatchAgain, []tests{sim("TestScriptBatchOfUnknownOutcome")}},
-	{planted.LentKeyShown, []tests{sim("TestTransactionSeenEverywhere")}},
-	{planted.DebtForgotten, []tests{{"store", "TestLendingFitsSerialOrder"}}},
-	{planted.OtherLoanReturned, []tests{{"fsm", "TestLoansOfOneTransaction"}, {"store", "TestLendingFitsSerialOrder"}}},
-
-	{planted.LogNotSynced, []tests{{"store/wal", "TestStoredSurvives"}}},
-	{planted.FoundLogNotSynced, []tests{{"store/wal", "TestFoundSurvives"}}},
-	{planted.SnapshotWithoutRoom, []tests{{"store", "TestCrammed"}}},
-	{planted.FileLacksGroup, []tests{{"node", "TestDumpIncomplete"}}},
-	{planted.NewerDataOpened, []tests{{"node", "TestNewerData"}}},
-	{planted.SnapshotNotChecked, []tests{{"store", "TestSnapshotFiles|TestDamagedSnapshotStopsStart"}}},
-	{planted.LogAgainstSnapshot, []tests{{"store", "TestLogAgainstSnapshot"}}},
-
-	{planted.VoteNotWritten, []tests{{"store", "TestVoteAfterCrash"}}},
-	{planted.OldVoteInNewTerm, []tests{{"store", "TestVoteAfterCrash"}}},
-	{planted.TermGoesBack, []tests{{"store", "TestVoteAfterCrash"}}},
-	{planted.TransferNeverEnds, []tests{{"store", "TestServesAfterLostTransfer"}}},
-	{planted.WipedReplicaVotes, []tests{{"node", "TestLostFiles"}}},
-	{planted.RemovedReplicaReturns, []tests{{"node", "TestGivenUpStaysAway"}, {"node/internal/core", "TestForget"}}},
-	{planted.AnyCandidateKnown, []tests{{"store", "TestVoteForStranger"}}},
-	{planted.PromotedTooEarly, []tests{sim("TestOldDiskPutBack")}},
-	{planted.OldVoterLeavesFirst, []tests{sim("TestOldDiskPutBack")}},
-	{planted.StrangerRefused, []tests{sim("TestElectedByWhoMissedIt")}},
-	{planted.DamagedReplicaVotes, []tests{{"store", "TestRecoveringDoesNotVote"}}},
-	{planted.OldMapBegins, []tests{{"node", "TestOlderMapBeginsNothing"}}},
-	{planted.UnknownReplicaDeleted, []tests{{"node", "TestUnknownReplica"}}},
-	{planted.WitnessLeads, []tests{sim("TestWitnessAlone")}},
-	{planted.VoteByAddress, []tests{e2e("TestOneLeaderATerm")}},
-
-	{planted.LostDiskFounds, []tests{e2e("TestLostDiskOfMaster")}},
-	{planted.OldNodesServe, []tests{e2e("TestOldNodesAfterRecover")}},
-	{planted.UsersOverwritten, []tests{{"slots", "TestUsers"}}},
-	{planted.SettingsOverwritten, []tests{{"slots", "TestSettings"}}},
-	{planted.UncertainSettingsRefused, []tests{sim("TestSettingsOfUnknownOutcome")}},
-
-	{planted.PieceOutOfOrder, []tests{{"fsm", "TestPiecesInOrder"}}},
-	{planted.RepeatedPieceTaken, []tests{{"fsm", "TestPiecesInOrder"}}},
-	{planted.PieceBeforeCause, []tests{{"fsm", "TestHeirsStamps"}}},
-	{planted.StampFromClock, []tests{{"fsm", "TestHeirsStamps"}}},
-	{planted.DeletedKeyStays, []tests{{"fsm", "TestCopyOfSlot"}}},
-	{planted.LateCopyTaken, []tests{{"fsm", "TestCopyOfSlot"}}},
-	{planted.VectorStaysBehind, []tests{{"fsm", "TestRegionMovesWithSlot"}}},
-	{planted.StandingStaysBehind, []tests{{"fsm", "TestRegionMovesWithSlot"}}},
-	{planted.LatePieceTaken, []tests{{"fsm", "TestCopyStaysAsItIs"}}},
-	{planted.CopyWrites, []tests{{"fsm", "TestCopyStaysAsItIs"}}},
-	{planted.JoinerComesFirst, []tests{{"regions/roster", "TestJoinerIsLastHeir"}}},
-	{planted.RestoredHomeGoesOn, []tests{{"regions/roster", "TestRestoredHome"}, {"test/regions", "TestRestoredHome"}}},
-	{planted.FormerHomeReturns, []tests{{"test/regions", "TestRestoredFormerHome"}}},
-	{planted.RestoredDoesNotAsk, []tests{{"test/regions", "TestRestoredHome"}}},
-	{planted.GapIgnored, []tests{{"test/regions", "TestCopy"}}},
-	{planted.HeirDoesNotWait, []tests{{"test/regions", "TestHeirWaits"}}},
-
-	{planted.LoserDropped, []tests{{"fsm", "TestConflicts"}}},
-	{planted.UnseenSumTaken, []tests{{"fsm", "TestConflicts"}}},
-	{planted.TakenShareForgotten, []tests{{"fsm", "TestConflicts"}}},
-	{planted.EverybodyExpires, []tests{{"fsm", "TestConflicts"}}},
-	{planted.ExpireLeavesValues, []tests{{"fsm", "TestConflictsBeforeDeferredExpiry"}}},
-	{planted.ExpireMakesValuesNew, []tests{{"fsm", "TestConflictsBeforeDeferredExpiry"}}},
-	{planted.ExpireWritesSums, []tests{{"fsm", "TestConflictsBeforeDeferredExpiry"}}},
-	{planted.WriteLeavesTime, []tests{{"fsm", "TestConflicts"}}},
-	{planted.TimeWithoutKeyStays, []tests{{"fsm", "TestConflicts"}}},
-	{planted.SetSaysNoTime, []tests{{"fsm", "TestConflicts"}}},
-	{planted.HalfTransactionSeen, []tests{{"test/regions", "TestTransactionsArriveWhole"}}},
-	{planted.LateEntryPassed, []tests{{"fsm", "TestConflicts"}}},
-	{planted.TokenOfOneShard, []tests{{"test/regions", "TestTokenOfAllShards"}}},
-	{planted.HomeBeginsAtOnce, []tests{{"test/regions", "TestKeysWithHome"}}},
-	{planted.RestoredWritesAtOnce, []tests{{"test/regions", "TestRestoredWriterWaits"}}},
-
-	{planted.DeletedKeyFound, []tests{{"fsm/search", "TestQueriesMatchModel"}}},
-	{planted.ForeignSlotFound, []tests{{"fsm/search", "TestQueriesMatchModel"}}},
-	{planted.QuerySeesLaterValue, []tests{{"fsm/search", "TestQueriesMatchModel"}}},
-	{planted.CatalogUpdateLost, []tests{sim("TestConcurrentIndexesAllCreated")}},
-	{planted.QueryUnconfirmed, []tests{sim("TestQueryAtDeposedPrimary")}},
-	{planted.QueryIgnoresLocks, []tests{sim("TestQuerySeesCrossShardTransaction")}},
-	{planted.QueryWhileBuilding, []tests{sim("TestQueryWaitsForBuild")}},
-	{planted.ExpiredKeyFound, []tests{sim("TestQueryOmitsExpiredKey")}},
-	{planted.QueryMissesSlots, []tests{sim("TestQueryDuringMigration")}},
-	{planted.QueryMixesSchemas, []tests{sim("TestQueryUsesCurrentDefinition")}},
-	{planted.QueriesNotIsolated, []tests{sim("TestQueriesIsolated")}},
-
-	{planted.UnmatchedCommitted, []tests{{"store", "TestFollowerAgainstModel"}}},
-	{planted.CompactedRefused, []tests{{"store", "TestDeposedLeaderCatchesUp"}}},
-	{planted.ReadLockWritten, []tests{{"node/lending", "TestScriptsLockForWriting"}}},
-	{planted.OnceOnOneShard, []tests{{"test/e2e/plain", "TestOnceWithCommandsForAllShards"}}},
-	{planted.MeasuredRepliesKept, []tests{{"test/e2e/plain", "TestPipelineWithLargeReplies"}}},
-	{planted.MeasuredReplySent, []tests{{"test/e2e/plain", "TestLargeRepliesAcrossShards"}}},
-	{planted.DroppedWatchExtended, []tests{{"node/forward", "TestWatchExtendedAfterReconnect"}}},
-	{planted.ReleasedWatchHolds, []tests{{"test/sim", "TestWatchReleasedWhileQueued"}}},
+// checkComplete requires a sentence of its own, a test and a switch of each bug.
+func checkComplete(bugs []bug) error {
+	var errs []error
+	seen := map[string]bool{}
+	for _, b := range bugs {
+		switched := false
+		for _, e := range b.edits {
+			switched = switched || strings.Contains(strings.Join(e.faulty, "\n"), placeholder)
+		}
+		switch {
+		case seen[b.sentence]:
+			errs = append(errs, fmt.Errorf("the bug %q is defined twice", b.sentence))
+		case len(b.tests) == 0:
+			errs = append(errs, fmt.Errorf("the bug %q names no test", b.sentence))
+		case !switched:
+			errs = append(errs, fmt.Errorf("the bug %q has no edit with %s", b.sentence, placeholder))
+		}
+		seen[b.sentence] = true
+	}
+	return errors.Join(errs...)
 }

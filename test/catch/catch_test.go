@@ -1,107 +1,119 @@
 package main
 
 import (
-	"go/ast"
+	"bytes"
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"path/filepath"
-	"strconv"
+	"os"
+	"slices"
 	"strings"
 	"testing"
-
-	"github.com/quorate/quorate/internal/planted"
+	"testing/fstest"
 )
 
-// TestPlaces holds package planted, the product and the table together: each bug has a name of its own, at least one place in the
-// product, and tests that exist.
-func TestPlaces(t *testing.T) {
-	root := filepath.Join("..", "..")
-	names, uses, funcs := map[string]planted.Bug{}, map[string]int{}, map[string]bool{}
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel, _ := filepath.Rel(root, path) // both are relative
-		if d.IsDir() {
-			if name := d.Name(); rel != "." && (name == "testdata" || name[0] == '.') {
-				return filepath.SkipDir
-			}
-			return nil
-		}
-		if !strings.HasSuffix(path, ".go") {
-			return nil
-		}
-		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
-		dir := filepath.ToSlash(filepath.Dir(rel))
-		ast.Inspect(f, func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.ValueSpec:
-				if dir == "internal/planted" && len(n.Values) == 1 && len(n.Names) == 1 {
-					if text, ok := n.Values[0].(*ast.BasicLit); ok {
-						name, _ := strconv.Unquote(text.Value) // the parser has read it
-						names[n.Names[0].Name] = planted.Bug(name)
-					}
-				}
-			case *ast.SelectorExpr:
-				if x, ok := n.X.(*ast.Ident); ok && x.Name == "planted" && !strings.HasPrefix(dir, "test") && !strings.HasSuffix(path, "_test.go") {
-					uses[n.Sel.Name]++
-				}
-			case *ast.FuncDecl:
-				if strings.HasSuffix(path, "_test.go") {
-					funcs[dir+" "+n.Name.Name] = true
-				}
-			}
-			return true
-		})
-		return nil
-	})
+const root = "../.."
+
+func mustReadBugs(t *testing.T) []bug {
+	t.Helper()
+	bugs, err := readBugs(bugFiles)
+	if err != nil || len(bugs) < 100 {
+		t.Fatalf("read %d bugs: %v", len(bugs), err)
+	}
+	return bugs
+}
+
+// TestBugsFitTheSource checks, without compiling, that each original text occurs once, that no edits
+// overlap, and that the changed files are valid Go syntax.
+func TestBugsFitTheSource(t *testing.T) {
+	files, err := plant(os.DirFS(root), mustReadBugs(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := map[planted.Bug]bool{}
-	for _, e := range bugs {
-		if listed[e.bug] {
-			t.Errorf("%q is listed twice", e.bug)
+	for name, text := range files {
+		if _, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution); err != nil {
+			t.Errorf("with its bugs, %v", err)
 		}
-		listed[e.bug] = true
-		for _, s := range e.tests {
-			for _, name := range strings.Split(s.run, "|") {
-				if !funcs[s.pkg+" "+name] {
-					t.Errorf("%q: there is no %s in %s", e.bug, name, s.pkg)
+	}
+}
+
+func TestNamedTestsExist(t *testing.T) {
+	module, sources := os.DirFS(root), map[string][]byte{}
+	for _, b := range mustReadBugs(t) {
+		for _, s := range b.tests {
+			if sources[s.pkg] == nil {
+				files, _ := fs.Glob(module, s.pkg+"/*_test.go") // A bad pattern finds no test.
+				for _, file := range files {
+					text, err := fs.ReadFile(module, file)
+					if err != nil {
+						t.Fatal(err)
+					}
+					sources[s.pkg] = append(sources[s.pkg], text...)
+				}
+			}
+			for _, name := range s.names {
+				if !bytes.Contains(sources[s.pkg], []byte("\nfunc "+name+"(")) {
+					t.Errorf("%q: there is no %s in %s", b.sentence, name, s.pkg)
 				}
 			}
 		}
 	}
-	for name, bug := range names {
-		if uses[name] == 0 {
-			t.Errorf("%s has no place in the product", name)
-		}
-		if !listed[bug] {
-			t.Errorf("%s isn't in the table of tests", name)
-		}
-	}
-	if len(names) < 30 || len(names) != len(bugs) {
-		t.Errorf("%d names, %d in the table", len(names), len(bugs))
-	}
 }
 
-// TestQuick plants three bugs that are found soon. So the planting itself is known to work.
+// TestFormat plants bugs in a small file, and checks the result or the error.
+func TestFormat(t *testing.T) {
+	expect := func(definition, want string) {
+		t.Helper()
+		module := fstest.MapFS{
+			"bugs/a.txt": {Data: []byte(definition)},
+			"p.go":       {Data: []byte("package p\nfunc f() {\n\tif a && b {\n\t\tc()\n\t}\n\tc()\n}\n")},
+		}
+		bugs, err := readBugs(module)
+		var files map[string][]byte
+		if err == nil {
+			files, err = plant(module, bugs)
+		}
+		got := string(files["p.go"])
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%q gives %q, want %q in it", definition, got, want)
+		}
+	}
+	const x, y = "# Comment.\nbug: x\ntest: p TestP\nfile: p.go\n", "\nbug: y\ntest: p TestP\nfile: p.go\n"
+	const second = "- && b\n+ && b || PLANTED\n"
+	expect(x+second+y+"- if a\n+ if !PLANTED\n", `if !planted.On("y") && b || planted.On("x") {`)
+	expect(x+"  b {\n+ if PLANTED { return }\n  c()\n", "b {\nif planted.On(\"x\") { return }\nc()\n\t}")
+	expect(x+second, `package p; import "`+switchPackage)
+	expect(x+"- d()\n+ PLANTED\n", "bugs/a.txt:4: the original text \"d()\" occurs 0 times")
+	expect(x+"- c()\n+ PLANTED\n", "occurs 2 times")
+	expect(x+"+ PLANTED\n", "adapt the bug")
+	expect(x+second+y+"- a &&\n+ PLANTED &&\n", "overlaps")
+	expect(x+second+x+second, "defined twice")
+	expect(x+"- && b\n", "no edit with PLANTED")
+	expect("bug: x\nfile: p.go\n"+second, "names no test")
+	expect(x+"&& b\n", "bugs/a.txt:5: unexpected line")
+	expect(second, "unexpected line")
+}
+
+// TestQuick builds with the overlay, and tries three bugs whose tests are fast.
 func TestQuick(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds tests with another tag")
 	}
-	quick := map[planted.Bug]bool{planted.SnapshotSeesLater: true, planted.ReadDrawsForWrites: true, planted.TimeGoesBack: true}
-	var chosen []entry
-	for _, e := range bugs {
-		if quick[e.bug] {
-			chosen = append(chosen, e)
-		}
+	quick := []string{
+		"a snapshot has what was written after it began",
+		"a read draws from the random numbers of the writes in its entry",
+		"the machine's time goes back with a leader whose clock is behind",
 	}
-	if missed, err := measure(chosen); err != nil || missed > 0 || len(chosen) != len(quick) {
-		t.Errorf("%d of %d weren't found: %v", missed, len(chosen), err)
+	bugs := mustReadBugs(t)
+	o, err := writeOverlay(root, t.TempDir(), bugs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	chosen := slices.DeleteFunc(bugs, func(b bug) bool { return !slices.Contains(quick, b.sentence) })
+	if err := measure(o, chosen); err != nil || len(chosen) != len(quick) {
+		t.Errorf("%d of the %d bugs are defined: %v", len(chosen), len(quick), err)
 	}
 }

@@ -1,170 +1,135 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/planted"
-	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/catch/planted"
+	"github.com/quorate/quorate/test/overlay"
 )
 
 // limit is how long one run of tests may take. It exceeds their own timeouts, so that they report
 // what they were waiting for.
-const limit = "3m"
+const limit = 3 * time.Minute
 
-// binaries are the tests of packages, built with the tag "hooks".
+const hooks = "-tags=hooks"
+
+// binaries are programs that contain the planted bugs.
 type binaries struct {
-	root   string // of the module
-	dir    string
-	server string // that some of them start
+	tests  map[string]*overlay.Tests // By package.
+	server string                    // "" if no test starts one.
 }
 
-// build builds the tests that the entries name, and the server that some of them start.
-func build(entries []entry) (*binaries, error) {
-	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
-	if err != nil {
-		return nil, fmt.Errorf("look for the module: %w", err)
-	}
-	b := &binaries{root: strings.TrimSpace(string(root))}
-	if b.dir = *dirFlag; b.dir == "" {
-		if b.dir, err = os.MkdirTemp("", "catch-"); err != nil {
-			return nil, err
-		}
-	}
-	if slices.ContainsFunc(entries, startsServers) {
-		if b.server, err = harness.Hooked(); err != nil {
-			b.remove()
-			return nil, err
-		}
-	}
-	built := map[string]bool{}
-	for _, e := range entries {
-		for _, s := range e.tests {
-			if built[s.pkg] {
-				continue
+// build builds the tests of the chosen bugs, and the server if some of them start it.
+func build(o *overlay.Overlay, chosen []bug) (b *binaries, err error) {
+	b = &binaries{tests: map[string]*overlay.Tests{}}
+	for _, bug := range chosen {
+		for _, s := range bug.tests {
+			if b.server == "" && startsServers(s.pkg) {
+				if b.server, err = o.BuildMain(hooks); err != nil {
+					return nil, err
+				}
 			}
-			built[s.pkg] = true
-			cmd := exec.Command("go", "test", "-c", "-tags", "hooks", "-ldflags=-s -w", "-o", b.path(s.pkg), "./"+s.pkg)
-			cmd.Dir = b.root
-			if out, err := cmd.CombinedOutput(); err != nil {
-				b.remove()
-				return nil, fmt.Errorf("build the tests of %s: %w\n%s", s.pkg, err, out)
+			if b.tests[s.pkg] == nil {
+				if b.tests[s.pkg], err = o.BuildTests(s.pkg, hooks); err != nil {
+					return nil, err
+				}
 			}
 		}
 	}
 	return b, nil
 }
 
-func startsServers(e entry) bool {
-	return slices.ContainsFunc(e.tests, func(s tests) bool { return s.pkg == processTests })
+// startsServers reports whether a package's tests are known to run the server as a process. Others
+// may still do so, but then build it within their time limit.
+func startsServers(pkg string) bool {
+	return strings.HasPrefix(pkg, "test/e2e/") || strings.HasPrefix(pkg, "test/compat") || pkg == "test/regions"
 }
 
-func (b *binaries) path(pkg string) string {
-	return filepath.Join(b.dir, strings.ReplaceAll(pkg, "/", "-")+".test")
-}
-
-// remove deletes the built tests, unless they are to stay.
-func (b *binaries) remove() {
-	if *dirFlag == "" {
-		_ = os.RemoveAll(b.dir) // what is left is in the directory for temporary files
-	}
-}
-
-// control runs all tests once without a bug: a test that fails all the same finds nothing.
-func (b *binaries) control(entries []entry) error {
+// control runs each test once without a bug, because a test that always fails proves nothing.
+func (b *binaries) control(chosen []bug) error {
 	var all []tests
 	seen := map[string]bool{}
-	for _, e := range entries {
-		for _, s := range e.tests {
-			for _, name := range strings.Split(s.run, "|") {
+	for _, bug := range chosen {
+		for _, s := range bug.tests {
+			for _, name := range s.names {
 				if key := s.pkg + " " + name; !seen[key] {
 					seen[key] = true
-					all = append(all, tests{s.pkg, name})
+					all = append(all, tests{s.pkg, []string{name}})
 				}
 			}
 		}
 	}
-	var mu sync.Mutex
-	var errs []error
-	each(len(all), func(i int) {
-		by, out := b.run(all[i], "")
-		if by == "" && !bytes.Contains(out, []byte("--- PASS: ")) {
-			by = "no test has this name"
+	return each(len(all), func(i int) error {
+		r, err := b.run(all[i], "")
+		if err == nil && r.Outcome != overlay.Passed {
+			end := r.Output[max(0, len(r.Output)-2000):]
+			return fmt.Errorf("%s in %s does not pass without a bug: %s\n%s", all[i].names[0], all[i].pkg, r, end)
 		}
-		if by != "" {
-			mu.Lock()
-			defer mu.Unlock()
-			errs = append(errs, fmt.Errorf("%s in %s fails without a bug: %s\n%s", all[i].run, all[i].pkg, by, tail(out)))
-		}
+		return err
 	})
-	return errors.Join(errs...)
 }
 
-// finding says what found a bug.
+// A finding says what has detected a bug.
 type finding struct {
-	by   string // "": nothing
+	by   string // "" if nothing has.
 	took time.Duration
 }
 
-// find runs an entry's tests with its bug until one fails.
-func (b *binaries) find(e entry) (f finding) {
-	began := time.Now()
-	for _, s := range e.tests {
-		by, out := b.run(s, e.bug)
-		if by == "" {
-			continue
+// find runs a bug's tests with that bug enabled, until one fails.
+func (b *binaries) find(bug bug) (f finding, err error) {
+	for _, s := range bug.tests {
+		r, err := b.run(s, bug.sentence)
+		if err != nil {
+			return f, err
 		}
-		if f.by = by + " (" + s.pkg + ")"; *logsFlag != "" {
-			name := strings.ReplaceAll(string(e.bug), "/", "-") + ".log"
-			if err := os.WriteFile(filepath.Join(*logsFlag, name), out, 0o600); err != nil {
-				fmt.Fprintln(os.Stderr, err)
+		if f.took += r.Took; r.Detected() {
+			f.by = fmt.Sprintf("%s (%s)", r, s.pkg)
+			keepLog(bug, r.Output)
+			break
+		}
+	}
+	fmt.Fprintf(os.Stderr, "%5.1f s  %s: %s\n", f.took.Seconds(), bug.sentence, f.by)
+	return f, nil
+}
+
+// keepLog stores the output of the tests that have detected a bug, if -logs asks for that.
+func keepLog(bug bug, output []byte) {
+	if *logsFlag == "" {
+		return
+	}
+	name := strings.ReplaceAll(bug.sentence, "/", "-") + ".log"
+	if err := os.WriteFile(filepath.Join(*logsFlag, name), output, 0o600); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
+}
+
+// run runs tests with the bug that has this sentence, or without a bug if it is "".
+func (b *binaries) run(s tests, sentence string) (overlay.Result, error) {
+	env := []string{planted.Env + "=" + sentence, "QUORATE_BIN=" + b.server}
+	return b.tests[s.pkg].Run("^("+strings.Join(s.names, "|")+")$", limit, env)
+}
+
+// each calls f for 0 to n-1, as many at a time as -jobs allows, and returns all errors.
+func each(n int, f func(int) error) error {
+	next, errs := make(chan int), make([]error, n)
+	var wg sync.WaitGroup
+	for range *jobsFlag {
+		wg.Go(func() { // Ends after the last number.
+			for i := range next {
+				errs[i] = f(i)
 			}
-		}
-		break
+		})
 	}
-	f.took = time.Since(began)
-	fmt.Fprintf(os.Stderr, "%5.1f s  %s: %s\n", f.took.Seconds(), e.bug, f.by)
-	return f
+	for i := range n {
+		next <- i
+	}
+	close(next)
+	wg.Wait()
+	return errors.Join(errs...)
 }
-
-var (
-	failed  = regexp.MustCompile(`^--- FAIL: (\w+)`)
-	running = regexp.MustCompile(`^=== RUN +(\w+)`)
-)
-
-// run runs tests with a bug, or without one, and returns the name of the first that fails, "" if none does.
-func (b *binaries) run(s tests, bug planted.Bug) (by string, out []byte) {
-	cmd := exec.Command(b.path(s.pkg), "-test.run", "^("+s.run+")$", "-test.v", "-test.failfast", "-test.timeout", limit)
-	cmd.Dir = filepath.Join(b.root, s.pkg)
-	cmd.Env = append(os.Environ(), "QUORATE_PLANTED="+string(bug), "QUORATE_BIN="+b.server)
-	out, err := cmd.CombinedOutput()
-	if err == nil {
-		return "", out
-	}
-	last := "the process"
-	for lines := bufio.NewScanner(bytes.NewReader(out)); lines.Scan(); {
-		if m := failed.FindSubmatch(lines.Bytes()); m != nil {
-			return string(m[1]), out
-		}
-		if m := running.FindSubmatch(lines.Bytes()); m != nil {
-			last = string(m[1])
-		}
-	}
-	if bytes.Contains(out, []byte("panic: test timed out")) {
-		return last + ", which doesn't end", out
-	}
-	return last + ", whose process ends", out
-}
-
-// tail returns the end of a test's output.
-func tail(out []byte) []byte { return out[max(0, len(out)-2000):] }

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -186,9 +185,7 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	for {
 		part.Entries = rest[:n]
 		// Followers of releases up to 0.7.0 would commit entries that this part has not matched.
-		if !planted.On(planted.UnmatchedCommitted) {
-			part.LeaderCommitIndex = min(args.LeaderCommitIndex, rest[n-1].Index)
-		}
+		part.LeaderCommitIndex = min(args.LeaderCommitIndex, rest[n-1].Index)
 		if err := g.appendOnce(id, target, &part, resp); err != nil {
 			return err
 		}

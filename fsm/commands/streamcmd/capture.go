@@ -4,7 +4,6 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 )
 
 // A change capture (CHANGES CREATE) is a stream that the server fills with the changes to selected
@@ -23,7 +22,7 @@ func captureGap(c *call.ReadCall, key []byte, s *keyspace.Stream, after keyspace
 	case s == nil || after == s.LastID() || after == s.MaxDeletedID() || !c.IsCapture(key):
 		return 0, false
 	case after.Less(s.MaxDeletedID()):
-		return capture.Trimmed, !planted.On(planted.TrimUnannounced)
+		return capture.Trimmed, true
 	case s.LastID().Less(after) && c.Lagging():
 		return 0, false
 	}

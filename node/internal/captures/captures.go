@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/store"
 )
@@ -136,7 +135,7 @@ func (c *Captures) reportLoss(ctx context.Context, g *store.Group) error {
 	if err != nil {
 		return err
 	}
-	if c.supported(m) && !planted.On(planted.LossUnreported) {
+	if c.supported(m) {
 		if _, err := c.ask(ctx, request{Shard: g.ID(), Message: fsm.WritesLost()}); err != nil {
 			return err
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 )
@@ -159,7 +158,7 @@ func (c *Captures) awaitRecorded(ctx context.Context, s survey, def *catalog.Cap
 		switch {
 		case err != nil:
 			return id, err
-		case stream.Position.Cursors.Covers(goal.Cursors) || planted.On(planted.HeadDoesNotWait):
+		case stream.Position.Cursors.Covers(goal.Cursors):
 			return stream.LastID, nil
 		case !b.Sleep(ctx):
 			return id, errNotDelivered

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/descriptors"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/datadir"
 )
 
@@ -28,7 +27,7 @@ import (
 func (r *Replicas) Forget(group uint32) error {
 	if err := r.n.UpdateIdentity(func(next *datadir.Identity) bool {
 		delete(next.Groups, group)
-		next.GivenUp[group] = !planted.On(planted.RemovedReplicaReturns)
+		next.GivenUp[group] = true
 		return true
 	}); err != nil {
 		return err
@@ -79,7 +78,7 @@ func (r *Replicas) CheckFiles() error {
 			if err != nil {
 				return fmt.Errorf("inspect the replica of shard %d, which %s does not list: %w", group, id.Path, err)
 			}
-			if used && !planted.On(planted.UnknownReplicaDeleted) {
+			if used {
 				unknown = append(unknown, group)
 				continue
 			}
@@ -125,7 +124,7 @@ func (r *Replicas) used(group uint32) (bool, error) {
 // lost returns an error if the files of a registered replica are missing.
 func (r *Replicas) lost(group uint32) error {
 	dir := r.DirOf(group)
-	if info, err := os.Stat(filepath.Join(dir, "raft.db")); (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0) && !planted.On(planted.WipedReplicaVotes) {
+	if info, err := os.Stat(filepath.Join(dir, "raft.db")); errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
 		return fmt.Errorf("the Raft log of shard %d is missing from %s, and with it this node's votes and "+
 			"acknowledged entries: wipe the whole data directory to rejoin as a new node", group, dir)
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
@@ -242,7 +241,7 @@ func (r *Replacement) vacantPlaces(m *slots.Map) []probeTarget {
 	var out []probeTarget
 	if m.Cluster == "" {
 		for id, written := range r.addresses.members() {
-			if addr := r.addresses.Resolve(id, written[0]); !r.n.Mux.Up(id) && !planted.On(planted.LostDiskFounds) {
+			if addr := r.addresses.Resolve(id, written[0]); !r.n.Mux.Up(id) {
 				out = append(out, probeTarget{Node: id, Addr: addr, Name: r.addresses.knownName(id)})
 			}
 		}
@@ -252,7 +251,7 @@ func (r *Replacement) vacantPlaces(m *slots.Map) []probeTarget {
 	for _, id := range m.NodeIDs() {
 		node := m.Nodes[id]
 		taken[node.PeerAddr()] = true
-		if id != r.n.ID() && !r.n.Mux.Up(id) && (!node.Leaving || node.Stays) && !planted.On(planted.LostDiskFounds) {
+		if id != r.n.ID() && !r.n.Mux.Up(id) && (!node.Leaving || node.Stays) {
 			out = append(out, probeTarget{Node: id, Addr: node.PeerAddr(), Name: node.Hostname, Of: node.Of})
 		}
 	}
@@ -370,9 +369,6 @@ func (r *Replacement) openCaller(places []probeTarget) (*peer.Mux, error) {
 // Supersedes returns the IDs of the clusters from which this node's cluster was recovered. It falls
 // back to the initial map, because peers may ask before the slot map is loaded.
 func (r *Replacement) Supersedes() []string {
-	if planted.On(planted.OldNodesServe) {
-		return nil
-	}
 	all := r.n.Map().Supersedes
 	if r.n.Map().Cluster == "" {
 		if f := r.n.Identity().Founding; f != nil {

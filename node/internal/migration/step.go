@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/nodeerr"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -381,9 +380,7 @@ func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte
 	head, keys := len(b), 0
 	s.g.View(func(m *fsm.Machine) {
 		b, keys, more, err = next(b, head+knob.MigrationChunk.Of(pieceBytes))
-		if !planted.On(planted.MovedKeyComesBack) {
-			binary.BigEndian.PutUint64(b[intoTime:], uint64(m.Now()))
-		}
+		binary.BigEndian.PutUint64(b[intoTime:], uint64(m.Now()))
 	})
 	if s.buffer = b; err != nil {
 		return more, err
@@ -466,7 +463,7 @@ func (s *migrationStep) handOver(ctx context.Context) error {
 	}
 	// Send the last chunk even if it is empty. By accepting it, the target confirms that it has all
 	// earlier chunks, and that no attempt by an intervening leader has replaced them.
-	for more := s.to != 0 && !planted.On(planted.LastKeysNotSent); more; {
+	for more := s.to != 0; more; {
 		var err error
 		if more, err = s.send(ctx, s.out.Again); err == nil && more {
 			err = ctx.Err()

@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
@@ -83,7 +82,7 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 	}
 	for left := -1; ctx.Err() == nil; { // Delete the keys of an aborted attempt.
 		before := left
-		if g.View(func(m *fsm.Machine) { left = m.Transfer.KeysIn(&set) }); left == 0 || left == before || planted.On(planted.LeftKeysStay) {
+		if g.View(func(m *fsm.Machine) { left = m.Transfer.KeysIn(&set) }); left == 0 || left == before {
 			// If nothing was deleted, this request is late and new keys are arriving.
 			return nil, nil
 		}

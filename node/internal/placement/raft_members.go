@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -141,8 +140,6 @@ func nextMemberStep(have []raft.Server, want []*slots.Node, voters int) memberSt
 		}
 	}
 	switch {
-	case planted.On(planted.OldVoterLeavesFirst) && voting > 0 && len(leaving) > 0:
-		return memberStep{do: removeMember, node: string(leaving[0].ID)}
 	case voting < voters && len(learners) > 0:
 		step := memberStep{do: giveVote, learners: learners}
 		if voting+len(leaving) >= voters {

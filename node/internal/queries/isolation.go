@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/shardrpc"
@@ -45,9 +44,6 @@ var errPauseEnded = fmt.Errorf("TRYAGAIN the transaction's queries took longer t
 
 // Isolate pauses writes in all shards. end resumes them, and returns an error if one may have run.
 func (q *Queries) Isolate(ctx context.Context) (end func() error, err error) {
-	if planted.On(planted.QueriesNotIsolated) {
-		return func() error { return nil }, nil
-	}
 	began := time.Now()
 	for b, answered := backoff(), began; ; {
 		shards, err := q.shards()

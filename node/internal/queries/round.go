@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/nodeerr"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
@@ -81,7 +80,7 @@ func (q *Queries) askAll(ctx context.Context, shards []uint32, service byte, app
 			return nil, errs[i] // Any other error may be due to that.
 		}
 	}
-	if !covered.Exact() && !planted.On(planted.QueryMissesSlots) {
+	if !covered.Exact() {
 		errs = append(errs, errMigrating)
 	}
 	return answers, cmp.Or(errs...)

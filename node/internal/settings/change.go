@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
@@ -179,9 +178,6 @@ func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string)
 
 // notMade reports whether an error from Propose guarantees that nothing was committed.
 func notMade(err error) bool {
-	if planted.On(planted.UncertainSettingsRefused) {
-		return true
-	}
 	if remote := (*peer.RemoteError)(nil); errors.As(err, &remote) {
 		return !errors.Is(remote, store.ErrUncertain)
 	}

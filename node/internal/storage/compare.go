@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
@@ -234,7 +233,7 @@ func judge(members []raft.Server, sums map[string]uint64) (odd []string, decided
 			}
 		}
 	}
-	if len(values) < 2 || planted.On(planted.DifferentReplicaStays) {
+	if len(values) < 2 {
 		return nil, decided
 	}
 	return odd, decided

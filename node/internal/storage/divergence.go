@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/store"
@@ -101,12 +100,10 @@ func (rp *Repair) pollVoters(ctx context.Context, g *store.Group, r *refusal) (s
 	said = majority(g.Members(), func(m raft.Server) opinion {
 		switch said, err := rp.sumOf(ctx, m, sumRequest{Group: g.ID()}); {
 		case err != nil:
-		case said.Unsound && !planted.On(planted.UnsoundOutvotes):
+		case said.Unsound:
 			lacks.Store(true)
 		case said.Refused != nil && *said.Refused == *r, slices.Contains(said.Diverged, r.Origin):
-			if !planted.On(planted.LeaderIsRight) {
-				return refused
-			}
+			return refused
 		case said.Applied >= r.Index:
 			return accepted
 		}

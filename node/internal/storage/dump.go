@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/forward"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
@@ -186,7 +185,6 @@ func (fl *Files) CompleteGroups() (groups []*store.Group, err error) {
 	usable := fl.replicas.Usable()
 	for _, id := range ids {
 		switch g := usable[id]; {
-		case g == nil && planted.On(planted.FileLacksGroup):
 		case g == nil:
 			return nil, fmt.Errorf("%w: the replica of shard %d is being opened, rebuilt or removed", ErrIncomplete, id)
 		case !g.Startup.Complete():

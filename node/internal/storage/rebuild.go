@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store"
 )
 
@@ -59,9 +58,6 @@ func (rp *Repair) unsound(g *store.Group) bool {
 // othersSound reports whether a majority of the voters is healthy without the local replica. If so,
 // the intent to discard remains published.
 func (rp *Repair) othersSound(g *store.Group) bool {
-	if planted.On(planted.AllGiveUp) {
-		return true
-	}
 	rp.discarding.Store(g.ID(), true)
 	ctx, cancel := context.WithTimeout(context.Background(), comparePoll)
 	defer cancel()
