@@ -60,6 +60,7 @@ func replicaFigures(id uint32, r *store.Replica) groupFigures {
 
 // GroupFigures is what /metrics shows about the groups.
 func (a *Admin) GroupFigures() []metrics.GroupFigures {
+	defer panics.Exit() // The Prometheus client would recover, although a lock may be held.
 	var out []metrics.GroupFigures
 	for _, g := range a.groupFigures() {
 		out = append(out, g.GroupFigures)
@@ -70,6 +71,7 @@ func (a *Admin) GroupFigures() []metrics.GroupFigures {
 // ServerFigures is what /metrics shows about the process. srv may be nil before
 // clients are served.
 func (a *Admin) ServerFigures(srv *transport.Server) metrics.ServerFigures {
+	defer panics.Exit() // As in GroupFigures.
 	f := metrics.ServerFigures{ClusterComplete: a.Node.Placement.Redundancy().Complete, Panics: float64(panics.Count())}
 	for _, g := range a.Node.Groups() {
 		g.View(func(m *fsm.Machine) {

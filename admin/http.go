@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/security"
 )
@@ -60,7 +61,11 @@ func (a *Admin) Pages(o PagesOptions) *Pages {
 	// Profiles cost time and show how the program works, so they take more than figures do.
 	mux.Handle("GET /debug/pprof/", p.only("debug", http.HandlerFunc(pprof.Index)))
 	mux.Handle("GET /debug/pprof/profile", p.only("debug", http.HandlerFunc(pprof.Profile)))
-	p.http = &http.Server{Handler: mux, ReadHeaderTimeout: headerTime, WriteTimeout: answerTime, IdleTimeout: idleTime,
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer panics.Exit() // The library would recover, although a page may hold a lock.
+		mux.ServeHTTP(w, r)
+	})
+	p.http = &http.Server{Handler: handler, ReadHeaderTimeout: headerTime, WriteTimeout: answerTime, IdleTimeout: idleTime,
 		MaxHeaderBytes: 16 << 10, ConnContext: withLink,
 		ErrorLog: log.New(faults{o.Logger}, "", 0)}
 	if p.sentinel = p.openSentinel(o.Logger); p.sentinel != nil {

@@ -52,9 +52,7 @@ func (s *Snapshot) encodeHidden(e *rdb.Encoder, k *keyspace.Entry) {
 		h.Write(e)
 	}
 	if frozen != nil {
-		freezing.Lock()
-		frozen.Thaw()
-		freezing.Unlock()
+		whileFreezing(frozen.Thaw)
 	}
 }
 

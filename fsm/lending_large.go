@@ -74,14 +74,9 @@ func seedSize(v *keyspace.Value) int {
 // eachPart calls visit with each part of a large value, which must not change meanwhile. The buffer
 // is reused after visit returns nil.
 func eachPart(v *keyspace.Value, visit func(part []byte) error) error {
-	freezing.Lock()
-	p := rdb.NewParts(v.View())
-	freezing.Unlock()
-	defer func() {
-		freezing.Lock()
-		defer freezing.Unlock()
-		p.Release()
-	}()
+	var p *rdb.Parts
+	whileFreezing(func() { p = rdb.NewParts(v.View()) })
+	defer whileFreezing(p.Release)
 	var part []byte
 	for more := true; more; {
 		part, more = p.Next(part[:0], knob.ValuePart.Of(partBytes))

@@ -130,9 +130,7 @@ func (o *Outgoing) Leave(slots *SlotSet) {
 
 func (o *Outgoing) dropParts() {
 	if o.parts != nil {
-		freezing.Lock()
-		o.parts.frozen.Release()
-		freezing.Unlock()
+		whileFreezing(o.parts.frozen.Release)
 		o.parts = nil
 	}
 }

@@ -48,14 +48,17 @@ func (h callHost) InSteps(e *keyspace.Entry, begin func(*ReadCall, *keyspace.Fro
 	return true
 }
 
-// freezeValue and thawValue release their lock even if they panic, because reads recover.
+// freezeValue and thawValue change a value that other clients share, so a read must not recover from
+// a panic in them.
 func freezeValue(e *keyspace.Entry) *keyspace.Frozen {
+	defer panics.Exit()
 	freezing.Lock()
 	defer freezing.Unlock()
 	return e.Freeze()
 }
 
 func thawValue(f *keyspace.Frozen) {
+	defer panics.Exit()
 	freezing.Lock()
 	defer freezing.Unlock()
 	f.Thaw()

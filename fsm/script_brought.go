@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/internal/panics"
 )
 
 // BroughtScripts is a process-local cache of the scripts that clients have sent to a replica in
@@ -23,6 +24,7 @@ const evalShare, loadShare = 1, 2
 // add caches scripts in order, and returns false at the first one that does not fit. limited means
 // that the process has a memory limit. share is evalShare or loadShare.
 func (b *BroughtScripts) add(limited bool, share int64, scripts ...*script.Script) bool {
+	defer panics.Exit() // Reads call this, and could not undo a partial change.
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, s := range scripts {

@@ -141,6 +141,7 @@ func (s *Snapshot) Release() {
 // drop forgets what is still to be written.
 func (s *Snapshot) drop() {
 	freezing.Lock()
+	defer freezing.Unlock()
 	for slot, c := range s.pending {
 		c.thaw()
 		s.taken(slot)
@@ -151,7 +152,6 @@ func (s *Snapshot) drop() {
 	for _, f := range s.loans {
 		f.Thaw()
 	}
-	freezing.Unlock()
 	s.large, s.loans, s.pending, s.next = nil, nil, nil, hashslot.Count
 }
 
@@ -183,6 +183,14 @@ func (c *slotCopy) thaw() {
 // freezing keeps the walks of several snapshots from freezing and thawing values at the
 // same time, while they all have the group's lock for reading only.
 var freezing sync.Mutex
+
+// whileFreezing calls f under that lock. All shards share it, so it must be released even if the
+// apply loop recovers from a panic in f.
+func whileFreezing(f func()) {
+	freezing.Lock()
+	defer freezing.Unlock()
+	f()
+}
 
 // largeKey is a key whose value is written in pieces.
 type largeKey struct {
@@ -422,9 +430,7 @@ func (s *Snapshot) encode(n int, k *keyspace.Entry) {
 	}
 	if s.omitted != nil && s.omitted[watchedKey{db, k.Key()}] {
 		if f != nil {
-			freezing.Lock()
-			f.Thaw()
-			freezing.Unlock()
+			whileFreezing(f.Thaw)
 		}
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -32,6 +33,7 @@ func (wt *WaitingClients) settle(c *frame, cmd *Command) {
 	if w == nil {
 		return
 	}
+	defer panics.Exit() // Neither a read nor a rebuild of the machine discards the waiters.
 	w.found = c.wants == nil
 	if w.found && w.set != nil && w.Found != nil {
 		w.Found()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/panics"
 )
 
 // trackingOptions are the arguments of CLIENT TRACKING.
@@ -203,6 +204,7 @@ func (s *Session) trackKeys(node *Node, args [][]byte) func() {
 		}
 	}
 	return func() {
+		defer panics.Exit() // A shard calls this below its recovery, and all sessions share the tracker.
 		for _, k := range keys {
 			s.srv.tracker.remember(c, args[k])
 		}
@@ -230,6 +232,7 @@ func (s *Session) nestedOf(node *Node) *fsm.Nested {
 func (s *Session) nested(shown, remembers bool) *fsm.Nested {
 	c := s.tracking // s.tracking may change before the batch runs
 	return &fsm.Nested{Shown: shown || remembers, Remembers: remembers, After: s.afterNested, Before: func(cmd *fsm.Command, args [][]byte, db int) {
+		defer panics.Exit() // As in trackKeys.
 		spec := s.srv.specs.of(&fsm.Op{Cmd: cmd})
 		if spec == nil {
 			return
@@ -260,6 +263,7 @@ func napOf(arg []byte) time.Duration {
 // afterNested records the outcome of a command that a script called. If the script fails with the
 // same error, it is not counted again.
 func (s *Session) afterNested(args [][]byte, end fsm.NestedEnd, failure []byte) {
+	defer panics.Exit() // A shard calls this below its recovery, and the statistics are shared.
 	node, _ := lookup(s.srv.opts.Table, args)
 	var spec *command.Spec
 	if node != nil {

@@ -32,7 +32,9 @@ func FuzzSession(f *testing.F) {
 		s := New(Options{Router: router, Table: NewTable()})
 		defer s.Close(context.Background())
 		c := newFakeSession(s, fuzzConn{in: &chunks{data: in, rnd: rand.New(rand.NewSource(seed))}}, 1)
-		c.serveGuarded()
+		if idle := c.serve(); !idle {
+			c.close()
+		}
 		if n := s.inputBytes.Load(); n != 0 {
 			t.Errorf("%d bytes are counted after the session", n)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/panics"
-	"github.com/quorate/quorate/resp"
 )
 
 // faultyGroup passes each batch to a function before it returns.
@@ -26,10 +25,18 @@ func (g *faultyGroup) Do(u *fsm.Unit) error {
 	return err
 }
 
-// panickingServer starts a server with a command BOOM that runs boom, and a shard that panics
-// after a batch whose last command has the first key "boom".
-func panickingServer(t *testing.T, boom func(*Session, [][]byte)) (*Server, string) {
-	table := NewTable(&Command{Spec: command.Spec{Name: "BOOM", Arity: 1}, Run: boom})
+// panickingServer starts a server with a connection command BOOM and a read BOOMREAD that panic.
+// Its shard panics after a batch whose last command has the first key "boom". After the command
+// BREAK, the tracking of keys panics.
+func panickingServer(t *testing.T) (*Server, string) {
+	table := NewTable(
+		&Command{Spec: command.Spec{Name: "BOOM", Arity: 1}, Run: func(*Session, [][]byte) { panic(panics.Provoked("command")) }},
+		&Command{Spec: command.Spec{Name: "BREAK", Arity: 1}, Run: func(s *Session, _ [][]byte) {
+			s.srv.tracker.mu.Lock()
+			defer s.srv.tracker.mu.Unlock()
+			s.srv.tracker.keys = nil
+			s.OK()
+		}})
 	read := &fsm.Command{Spec: command.Spec{Name: "BOOMREAD", Arity: 1},
 		Read: func(*fsm.ReadCall) { panic(panics.Provoked("read")) }}
 	table.Add(&read.Spec, Handler{Data: read})
@@ -41,19 +48,16 @@ func panickingServer(t *testing.T, boom func(*Session, [][]byte)) (*Server, stri
 	return startServer(t, Options{Router: plainRouter{g}, Table: table})
 }
 
-// TestPanicClosesOnlyItsConnection checks that the client gets no error reply, and that all that
-// its session held is released.
-func TestPanicClosesOnlyItsConnection(t *testing.T) {
+// TestPanicInReadClosesOnlyItsConnection checks that the client gets no error reply, and that all
+// that its session held is released.
+func TestPanicInReadClosesOnlyItsConnection(t *testing.T) {
 	for name, lines := range map[string][]string{
-		"command":     {"BOOM"},
-		"transaction": {"WATCH k", "MULTI", "SET k v", "BOOM", "EXEC"},
-		"subscriber":  {"HELLO 3", "SUBSCRIBE news", "CLIENT TRACKING ON BCAST", "BOOM"},
-		"write":       {"SET boom v"},
-		"blocked":     {"BLPOP boom list 0"},
-		"read":        {"GET k", "BOOMREAD"},
+		"pipeline":    {"GET k", "BOOMREAD"},
+		"transaction": {"WATCH k", "MULTI", "GET k", "BOOMREAD", "EXEC"},
+		"subscriber":  {"HELLO 3", "SUBSCRIBE news", "CLIENT TRACKING ON BCAST", "BOOMREAD"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			srv, addr := panickingServer(t, func(*Session, [][]byte) { panic(panics.Provoked("command")) })
+			srv, addr := panickingServer(t)
 			other, c, before := dial(t, addr), dial(t, addr), panics.Count()
 			other.do("PING", "+PONG\r\n")
 			c.send(lines...)
@@ -67,26 +71,30 @@ func TestPanicClosesOnlyItsConnection(t *testing.T) {
 			}
 			other.do("PUBLISH news x", ":0\r\n")
 			other.do("RPUSH list x", ":1\r\n")
-			other.do("LLEN list", ":1\r\n") // no abandoned waiter took the element
 		})
 	}
 }
 
-// TestPanicUnderLockExits checks in a child process that a panic under the lock of a push queue
-// ends the process.
-func TestPanicUnderLockExits(t *testing.T) {
-	const child = "QUORATE_TEST_PANIC_UNDER_LOCK"
-	if os.Getenv(child) != "" {
-		_, addr := panickingServer(t, func(s *Session, _ [][]byte) {
-			s.out.queue.notify(&message{write: func(*resp.Writer) { panic(panics.Provoked("message")) }})
-		})
-		everything(t, addr, "BOOM\r\n")
+// TestOtherPanicsEndTheProcess sends each request to a server in a child process.
+func TestOtherPanicsEndTheProcess(t *testing.T) {
+	const child = "QUORATE_TEST_PANICKING_REQUEST"
+	if request := os.Getenv(child); request != "" {
+		_, addr := panickingServer(t)
+		everything(t, addr, request)
 		return
 	}
-	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	cmd.Env = append(os.Environ(), child+"=yes")
-	out, _ := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), "notify may have left shared state") {
-		t.Errorf("%v, want exit status 2 with the reason:\n%s", cmd.ProcessState, out)
+	for request, want := range map[string]string{
+		"BOOM\r\n":                             panics.Provoked("command").Error(),
+		"MULTI\r\nSET k v\r\nBOOM\r\nEXEC\r\n": panics.Provoked("command").Error(),
+		"SET boom v\r\n":                       panics.Provoked("shard").Error(),
+		// The read would recover, but it has reached the tracker, which all sessions share.
+		"CLIENT TRACKING ON\r\nBREAK\r\nMULTI\r\nGET k\r\nEXEC\r\n": "shared state may be inconsistent",
+	} {
+		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), child+"="+request)
+		out, _ := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), want) {
+			t.Errorf("%q: %v, want exit status 2 and %q:\n%s", request, cmd.ProcessState, want, out)
+		}
 	}
 }

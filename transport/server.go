@@ -236,7 +236,7 @@ func (s *Server) accept(conn net.Conn) {
 	// Owned by Server, as are the goroutines that resume a parked session. It stops when the
 	// connection closes; Close closes it and waits.
 	go func() {
-		if c.greetGuarded() {
+		if s.greet(c) {
 			c.attend()
 		} else {
 			c.leave()
@@ -246,11 +246,12 @@ func (s *Server) accept(conn net.Conn) {
 
 // attend serves the session until it ends or is parked. A parked session has no goroutine.
 func (s *Session) attend() {
-	for idle := s.serveGuarded(); idle; idle = s.serveGuarded() {
+	for s.serve() {
 		if nonblock.Park(s.conn, s.attend) {
 			return
 		}
 	}
+	s.close()
 	s.leave()
 }
 

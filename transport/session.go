@@ -243,7 +243,10 @@ func (s *Session) round() bool {
 	left := knob.RunOn.Of(runOn)
 	lim := frameLimits{maxBulk: s.srv.opts.Limits.ProtoMaxBulkLen.Load(), unauth: s.auth.mustAuth()}
 	for !s.ending {
-		args, more, problem := s.in.next(lim)
+		args, more, problem, ok := s.parse(lim)
+		if !ok {
+			return false
+		}
 		if problem != "" {
 			s.flush()
 			s.Error("ERR " + problem)
@@ -362,7 +365,6 @@ func (s *Session) close() {
 	s.leaveAll()
 	s.conn.Close()
 	s.out.close()
-	s.in.stopReadAhead() // A panic may have ended a write.
 	s.in.release()
 }
 

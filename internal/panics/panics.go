@@ -1,21 +1,23 @@
-// Package panics confines a panic to the connection whose request caused it, and ends the process
-// if that is not safe.
+// Package panics reports the panics that a node survives, and enforces the end of the others.
 //
-// A request runs on a goroutine that also takes locks, holds semaphores and changes state that all
-// connections share. Two designs were considered:
+// The rule is: a node recovers from a panic only where it can discard everything that the failed
+// code may have changed, and any other panic ends the process. These are the places, with what they
+// discard:
 //
-//  1. Recover from every panic, and make all shared state panic-safe: release each lock by defer
-//     and undo each partial change. That needs an audit of hundreds of critical sections, and of
-//     every future one. A deferred unlock also does not repair what the lock protects. A mistake
-//     leaves a node that answers heartbeats but hangs or replies wrongly, which is worse than a
-//     crash, because no failover happens.
-//  2. Recover only if the stack shows that the goroutine was outside all such code, and exit
-//     otherwise. A deferred function still sees the frames of the panic, so the check costs nothing
-//     until a panic occurs. Where the check is too coarse, the process exits and fails over.
+//   - The parser of client requests discards the connection (transport/panics.go).
+//   - A read or a search query changes nothing, and discards its replies (fsm/read.go,
+//     fsm/search/reader.go).
+//   - The trial of a blocking command discards its scratch copy of the keys (fsm/scratch.go).
+//   - An update of a search index discards that index (fsm/search/index.go).
+//   - The apply loop discards the shard's state machine, and rebuilds it (fsm/poison.go).
 //
-// This package implements the second. critical.go decides which frames are unsafe. Goroutines that
-// a request starts are not guarded: their parent waits for a result that would never come, so a
-// panic there ends the process. The apply loop has its own handling (fsm/poison.go).
+// Recovering around whole requests would keep more connections open. But connection commands, server
+// commands and requests of other nodes take locks and change state that all connections share, and
+// a deferred unlock does not repair what the lock protects. A node that then hangs or replies
+// wrongly still answers heartbeats, which is worse than a crash, because no failover happens.
+//
+// A few functions change shared state although they run below a recovery, such as the registration
+// of a blocked read, or a handler of net/http, which recovers by itself. They defer [Exit].
 //
 // Under "go test" and in builds with the tag hooks, every panic whose value is not a Provoked is
 // raised again, so that recovery cannot hide a bug from a test. test/harness also reads the log of
@@ -24,6 +26,7 @@ package panics
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"runtime/debug"
 	"sync/atomic"
@@ -54,6 +57,7 @@ var (
 	// Tests of this package replace these.
 	strict = hooks || testing.Testing()
 	exit   = os.Exit
+	stderr = io.Writer(os.Stderr)
 )
 
 // LogTo sets the process's log for panics. Until it is called, they go to standard error.
@@ -62,31 +66,14 @@ func LogTo(l Logger) { logger.Store(&l) }
 // Count returns the number of panics that the process has survived.
 func Count() int64 { return count.Load() }
 
-// Guard calls serve and reports whether it returned. If serve panics, Guard logs and counts the
-// panic and returns false. The caller must then close the connection without a reply, because the
-// request may have taken effect. If shared state may be inconsistent, Guard ends the process with
-// status 2, as an unrecovered panic does. The request's origin, such as "client", is for the log.
-func Guard(origin, addr string, serve func()) (returned bool) {
-	defer func() {
-		if returned {
-			return
-		}
-		v := recover()
-		if v == nil { // runtime.Goexit
-			return
-		}
-		if function := criticalFrame(); function != "" {
-			// Neither a second panic nor the logger is safe here: outer deferred calls and the
-			// logger may need a lock that this goroutine holds.
-			fmt.Fprintf(os.Stderr, "panic: %v\n\nexiting: %s may have left shared state inconsistent\n\n%s",
-				v, function, debug.Stack())
-			exit(2)
-			return
-		}
-		Report(v, origin, addr)
-	}()
-	serve()
-	return true
+// Exit, if it is deferred directly, turns a panic of the calling function into the end of the
+// process, before any caller can recover. The status is 2, as for an unrecovered panic.
+func Exit() {
+	if v := recover(); v != nil {
+		// The logger may need a lock that this goroutine holds.
+		fmt.Fprintf(stderr, "panic: %v\n\nexiting, because shared state may be inconsistent\n\n%s", v, debug.Stack())
+		exit(2)
+	}
 }
 
 // Report logs and counts a panic that the caller has recovered from and knows to be harmless. Call
@@ -99,7 +86,7 @@ func Report(v any, args ...any) {
 		(*l).Error(Message, args...)
 		return
 	}
-	fmt.Fprintln(os.Stderr, append([]any{Message}, args...)...)
+	fmt.Fprintln(stderr, append([]any{Message}, args...)...)
 }
 
 // Note counts a panic that the caller has recovered from and logs itself.

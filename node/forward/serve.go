@@ -262,7 +262,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	return a.append(nil), nil
 }
 
-// abandonWait ends a wait that the client's node will not learn of, as after a panic.
+// abandonWait ends a wait that the client's node will not learn of, because its request has failed.
 func abandonWait(w *fsm.Waiter, kept *bool) {
 	if w != nil && !*kept && w.Blocked() {
 		w.End(fsm.Left)

@@ -31,7 +31,7 @@ var plan = sync.OnceValue(func() (p struct {
 	p.action, p.point = text[:first], text[first+1:last]
 	n, err := strconv.Atoi(text[last+1:])
 	if err != nil || !slices.Contains(map[string][]string{"kill": slices.Concat(Points, StartPoints), "slow": Points, "error": Errors,
-		"panic": {ClientCommand, PeerRequest}}[p.action], p.point) {
+		"panic": {"client: in the parser", ClientCommand, PeerRequest}}[p.action], p.point) {
 		panic("QUORATE_FAULT: no such fault: " + text)
 	}
 	p.n = n

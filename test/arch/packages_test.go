@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write docs/packages.md and internal/panics/critical.txt")
+var update = flag.Bool("update", false, "write docs/packages.md")
 
 // TestPackagesDocument checks that docs/packages.md matches the package comments.
 func TestPackagesDocument(t *testing.T) {

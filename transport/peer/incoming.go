@@ -103,7 +103,7 @@ func (m *Mux) receive(raw net.Conn) (net.Conn, visitor, error) {
 	late := atomic.Bool{}
 	timer := time.AfterFunc(m.opts.DialTimeout, func() { late.Store(true); raw.Close() })
 	defer timer.Stop()
-	conn, v, err := m.identifyGuarded(raw)
+	conn, v, err := m.identify(raw)
 	if err != nil { // let the reason arrive, but not beyond the timer
 		_, _ = io.CopyN(io.Discard, conn, maxField)
 	}
@@ -172,7 +172,7 @@ func (s *incoming) read() error {
 		if err != nil {
 			return err
 		}
-		if err := s.handleGuarded(f); err != nil {
+		if err := s.handle(f); err != nil {
 			return err
 		}
 		if s.cluster != "" {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/store/fault"
 )
 
 // Handler serves a request of the node from (by its own account). req belongs to
@@ -237,7 +238,8 @@ func (s *incoming) run(id uint64, c class, h Handler, req []byte, limit uint32) 
 	}
 	cluster := s.cluster // Only the reader may access the field.
 	begun := s.m.spawn(func() {
-		resp, err := s.callGuarded(ctx, h, req)
+		resp, err := h(ctx, s.node, req)
+		fault.Panic(fault.PeerRequest, req)
 		if err == nil && len(resp) >= knob.BulkFrame.Of(bulkSize) {
 			if err = s.awaitRoom(ctx); err == nil {
 				defer func() { <-s.answering }()
@@ -249,8 +251,6 @@ func (s *incoming) run(id uint64, c class, h Handler, req []byte, limit uint32) 
 		s.classes[c]--
 		s.mu.Unlock()
 		switch {
-		case err == errPanicked:
-			s.conn.Close()
 		case err != nil && s.m.understandsCodes(s.node, cluster):
 			s.answerError(id, codeHandler, err, true, codesOf(err)...)
 		case err != nil:

@@ -48,9 +48,24 @@ func wantPanics(t *testing.T, c *harness.Cluster, node, n int) {
 	}
 }
 
-// TestClientPanic checks that a panic in a command closes only the client's connection.
-func TestClientPanic(t *testing.T) {
-	c, primary, follower := startPanicking(t, fault.ClientCommand)
+// wantExit checks that a provoked panic has ended a node.
+func wantExit(t *testing.T, c *harness.Cluster, node int, point string) {
+	t.Helper()
+	p := c.Node(node)
+	e2e.Eventually(t, "the node has exited", func() error {
+		if p.Running() {
+			return fmt.Errorf("node %d is running", node)
+		}
+		return nil
+	})
+	if log := p.LogTail(1000); p.ExitCode() != 2 || !strings.Contains(log, "panic: "+panics.Provoked(point).Error()) {
+		t.Errorf("node %d: exit status %d, want 2 and the panic in the log:\n%s", node, p.ExitCode(), log)
+	}
+}
+
+// TestParserPanic checks that a panic in the parser closes only the client's connection.
+func TestParserPanic(t *testing.T) {
+	c, primary, follower := startPanicking(t, "client: in the parser")
 	conns := e2e.DialAll(t, c)
 	if r, err := e2e.Ask(c.Addr(follower), "ECHO", fault.PanicMarker); err == nil || len(r.Raw) > 0 {
 		t.Errorf("got %q, %v; want a closed connection", r.Raw, err)
@@ -60,16 +75,38 @@ func TestClientPanic(t *testing.T) {
 	wantPanics(t, c, primary, 0)
 }
 
-// TestForwardedWritePanics checks that a write whose handler panics at the primary is reported as
-// uncertain and runs only once.
+// TestClientPanic checks that any other panic in a session ends the node, and that it can rejoin.
+func TestClientPanic(t *testing.T) {
+	c, primary, follower := startPanicking(t, fault.ClientCommand)
+	if r, err := e2e.Ask(c.Addr(follower), "ECHO", fault.PanicMarker); err == nil || len(r.Raw) > 0 {
+		t.Errorf("got %q, %v; want a closed connection", r.Raw, err)
+	}
+	wantExit(t, c, follower, fault.ClientCommand)
+	e2e.Reply(t, c.Addr(primary), "SET", "k", "v")
+	e2e.Must(t, c.Node(follower).Start())
+	wantValue(t, c.Addr(follower), "v")
+}
+
+// TestForwardedWritePanics checks that a panic in the handler of a forwarded write ends the
+// primary, and that the write is reported as uncertain and runs only once.
 func TestForwardedWritePanics(t *testing.T) {
 	c, primary, follower := startPanicking(t, fault.PeerRequest)
 	if r, err := e2e.Ask(c.Addr(follower), "APPEND", "k", fault.PanicMarker); !e2e.Uncertain(r) {
 		t.Errorf("got %q, %v; want UNCERTAIN", r.Raw, err)
 	}
-	if got := e2e.Text(t, c.Addr(follower), "GET", "k"); got != fault.PanicMarker {
-		t.Errorf("the value is %q, want it appended once", got)
-	}
-	wantPanics(t, c, primary, 1)
+	wantExit(t, c, primary, fault.PeerRequest)
+	wantValue(t, c.Addr(follower), fault.PanicMarker)
 	wantPanics(t, c, follower, 0)
+	e2e.Must(t, c.Node(primary).Start())
+}
+
+// wantValue waits until a node answers, and checks the value of the key k.
+func wantValue(t *testing.T, addr, want string) {
+	t.Helper()
+	e2e.Eventually(t, "the node has the value", func() error {
+		if r, err := e2e.Ask(addr, "GET", "k"); err != nil || string(r.Str) != want {
+			return fmt.Errorf("got %q, %v; want %q", r.Raw, err, want)
+		}
+		return nil
+	})
 }
