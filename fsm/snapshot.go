@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -142,6 +141,7 @@ func (s *Snapshot) Release() {
 // drop forgets what is still to be written.
 func (s *Snapshot) drop() {
 	freezing.Lock()
+	defer freezing.Unlock()
 	for slot, c := range s.pending {
 		c.thaw()
 		s.taken(slot)
@@ -152,7 +152,6 @@ func (s *Snapshot) drop() {
 	for _, f := range s.loans {
 		f.Thaw()
 	}
-	freezing.Unlock()
 	s.large, s.loans, s.pending, s.next = nil, nil, nil, hashslot.Count
 }
 
@@ -184,6 +183,14 @@ func (c *slotCopy) thaw() {
 // freezing keeps the walks of several snapshots from freezing and thawing values at the
 // same time, while they all have the group's lock for reading only.
 var freezing sync.Mutex
+
+// whileFreezing calls f under that lock. All shards share it, so it must be released even if the
+// apply loop recovers from a panic in f.
+func whileFreezing(f func()) {
+	freezing.Lock()
+	defer freezing.Unlock()
+	f()
+}
 
 // largeKey is a key whose value is written in pieces.
 type largeKey struct {
@@ -379,7 +386,7 @@ func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
 // view returns the saved state of a slot that is about to change, or nil if it is not needed.
 func (s *Snapshot) view(db *keyspace.DB, slot uint16) *keyspace.SlotView {
 	n := slices.IndexFunc(s.filled, func(n int) bool { return s.dbs[n] == db })
-	if int(slot) < s.next || n < 0 || !s.has(slot) || planted.On(planted.SnapshotSeesLater) {
+	if int(slot) < s.next || n < 0 || !s.has(slot) {
 		return nil
 	}
 	c := s.pending[slot]
@@ -423,9 +430,7 @@ func (s *Snapshot) encode(n int, k *keyspace.Entry) {
 	}
 	if s.omitted != nil && s.omitted[watchedKey{db, k.Key()}] {
 		if f != nil {
-			freezing.Lock()
-			f.Thaw()
-			freezing.Unlock()
+			whileFreezing(f.Thaw)
 		}
 		return
 	}
@@ -556,7 +561,7 @@ func (m *Machine) appendState(e *rdb.Encoder) {
 	if m.region.state != nil {
 		e.Aux(auxRegion, m.region.state.format())
 	}
-	if m.Transfer.sealed != nil && !planted.On(planted.SnapshotWithoutSeals) {
+	if m.Transfer.sealed != nil {
 		e.Aux(auxSealed, m.Transfer.formatSealed())
 	}
 	if len(m.Transfer.taking) > 0 {
