@@ -38,6 +38,7 @@ func TestVerdictSibling(t *testing.T) {
 	if first(t) { t.Run("a", slow); t.Run("b", (*testing.T).Fail) }
 }
 func TestPanics(t *testing.T) { if first(t) { flaky.Errorf(t, "late"); panic("first attempt") } }
+func TestCPU(t *testing.T) { println("CPU seconds: 1.5 0.25") }
 func TestExits(t *testing.T) { os.Exit(3) }
 `
 
@@ -60,6 +61,7 @@ func TestRun(t *testing.T) {
 	}{
 		{"-run=Good|Skipped -skips=listed",
 			`Skipped: no such program\n  sample TestSkipped.*sample TestGood pass \d+\.\d\d\n`, true},
+		{"-run=CPU", `1\.8s of CPU\).* of CPU time\n.*sample - pass \S+ 1\.75\n`, true},
 		{"-run=Skipped -skips=other", "\nsample TestSkipped: no such program\n", false},
 		{"-skips=invalid", "invalid line", false},
 		{"-run=Flaky|Late", "0 flaky, 2 failed", false},

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/test/flaky"
@@ -29,8 +30,9 @@ type result struct {
 	status    string   // Empty if the test did not finish.
 	output    []string // Includes the output of failed subtests.
 	seconds   float64
-	marked    bool // The test or a subtest reported a failure through package flaky.
-	fatal     bool // There was an unmarked failure, or the package panicked or had a data race.
+	cpu       float64 // The CPU seconds of a package, if its output states them.
+	marked    bool    // The test or a subtest reported a failure through package flaky.
+	fatal     bool    // There was an unmarked failure, or the package panicked or had a data race.
 }
 
 // final reports whether the test failed in a way that a retry must not hide.
@@ -38,6 +40,14 @@ func (t *result) final() bool { return t.status == failed && t.fatal }
 
 func (t *result) String() string {
 	return strings.TrimSpace(strings.TrimPrefix(t.pkg, "github.com/quorate/quorate/") + " " + t.name)
+}
+
+// cost returns the elapsed time, and the CPU time if it is known.
+func (t *result) cost() string {
+	if t.cpu == 0 {
+		return fmt.Sprintf("%.1fs", t.seconds)
+	}
+	return fmt.Sprintf("%.1fs, %.1fs of CPU", t.seconds, t.cpu)
 }
 
 func (t *result) topLevel() bool { return !strings.Contains(t.name, "/") }
@@ -55,6 +65,9 @@ type event struct {
 	ImportPath, FailedBuild, Key  string
 	Elapsed                       float64
 }
+
+// cpuLine is the format of the line in which .ci/exec states the CPU time of a test program.
+const cpuLine = "CPU seconds: %f %f"
 
 var (
 	started = time.Now()
@@ -100,6 +113,10 @@ func (r *report) read(events *bufio.Reader, out io.Writer) {
 			if crash.MatchString(e.Output) {
 				get(e.Package, "").fatal = true
 			}
+			var user, system float64
+			if _, err := fmt.Sscanf(e.Output, cpuLine, &user, &system); err == nil {
+				get(e.Package, "").cpu = user + system
+			}
 		case passed, failed, skipped:
 			t := get(e.Package, e.Test)
 			delete(open, [2]string{e.Package, e.Test})
@@ -111,8 +128,7 @@ func (r *report) read(events *bufio.Reader, out io.Writer) {
 				r.finishPackage(t, open)
 				if t.status != skipped {
 					r.packages = append(r.packages, t)
-					fmt.Fprintf(out, "%7s  %s  %s (%.1fs)\n",
-						time.Since(started).Round(time.Second), t.status, t, e.Elapsed)
+					fmt.Fprintf(out, "%7s  %s  %s (%s)\n", time.Since(started).Round(time.Second), t.status, t, t.cost())
 				}
 				continue
 			}
@@ -167,11 +183,11 @@ func (r *report) with(status string) []*result {
 }
 
 // list returns sorted lines with the package, name, status and seconds of each top-level test. The
-// line for a whole package has the name "-".
+// line for a whole package has the name "-", and ends with its CPU seconds.
 func (r *report) list() string {
 	var lines []string
 	for _, t := range r.packages {
-		lines = append(lines, fmt.Sprintf("%s - %s %.2f\n", t, t.status, t.seconds))
+		lines = append(lines, fmt.Sprintf("%s - %s %.2f %.2f\n", t, t.status, t.seconds, t.cpu))
 	}
 	for _, t := range r.tests {
 		if t.topLevel() {
@@ -192,12 +208,19 @@ func (r *report) summarize(out io.Writer) error {
 	r.printSkipped(out)
 	printBriefly(out, "Flaky (passed only when retried; each one is a fault to fix):", flakes)
 	printBriefly(out, "Failed (the full output is above):", failures)
-	fmt.Fprintf(out, "\n%d passed, %d skipped, %d flaky, %d failed in %s\n", len(r.with(passed)),
-		len(r.with(skipped)), len(flakes), len(failures), time.Since(started).Round(time.Second))
+	fmt.Fprintf(out, "\n%d passed, %d skipped, %d flaky, %d failed in %s, with %s of CPU time\n", len(r.with(passed)),
+		len(r.with(skipped)), len(flakes), len(failures), time.Since(started).Round(time.Second), childrenCPU().Round(time.Second))
 	if len(failures) > 0 {
 		return errors.New("tests failed")
 	}
 	return nil
+}
+
+// childrenCPU returns the CPU time of all compilers, tests and servers that have ended.
+func childrenCPU() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_CHILDREN, &usage) // It fails only for invalid arguments.
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 // printSkipped names the skipped tests, grouped by the reason that they gave.
