@@ -13,7 +13,7 @@ import (
 
 // releasedLevel is the newest feature level of a release that has all commands in testdata/released_commands.txt. Whoever
 // makes a release with new commands adds them there with their level, and raises this one.
-const releasedLevel rules.Level = 7
+const releasedLevel rules.Level = 8
 
 // TestCommandLevels goes through all commands that an entry can have, or a script in one can call: nodes of the releases know
 // them from the level that the file says, and new ones need a level that no release has.

@@ -9,7 +9,7 @@ import (
 )
 
 // Number is the version of this program.
-const Number = "0.8.0"
+const Number = "0.9.0"
 
 // Redis is the version that the server announces by default. Libraries choose their commands by it:
 // they need 7.4 to let hash fields expire, and expect our defaults for search and time series from 8.0.

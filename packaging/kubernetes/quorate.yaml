@@ -119,7 +119,7 @@ spec:
               app.kubernetes.io/instance: "quorate"
       containers:
         - name: quorate
-          image: "ghcr.io/quorate/quorate:0.8.0"
+          image: "ghcr.io/quorate/quorate:0.9.0"
           imagePullPolicy: IfNotPresent
           args:
             - redis-server

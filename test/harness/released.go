@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,7 +15,7 @@ import (
 const (
 	FirstRelease    = "6b3bfde"
 	ThirdRelease    = "39f6c8a" // the first one with a manager
-	PreviousRelease = "049ea04" // 0.7.0
+	PreviousRelease = "3e03d74" // 0.8.0
 )
 
 // ErrNoHistory is returned by Released where git or the commit isn't there.
@@ -58,10 +59,13 @@ func ReleasedAt(commit string) (string, error) {
 	return path, os.Rename(aside, path)
 }
 
-// Previous returns the program of the previous release. It skips the test without a git history.
+// PreviousCommit returns PreviousRelease, unless QUORATE_PREVIOUS names the commit of another release.
+func PreviousCommit() string { return cmp.Or(os.Getenv("QUORATE_PREVIOUS"), PreviousRelease) }
+
+// Previous returns the program of PreviousCommit. It skips the test without a git history.
 func Previous(tb testing.TB) string {
 	tb.Helper()
-	path, err := ReleasedAt(PreviousRelease)
+	path, err := ReleasedAt(PreviousCommit())
 	if errors.Is(err, ErrNoHistory) {
 		tb.Skip(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestMain(m *testing.M) {
 	e2e.Main(m, func() ([]string, error) {
-		_, err := harness.ReleasedAt(harness.PreviousRelease)
+		_, err := harness.ReleasedAt(harness.PreviousCommit())
 		if err != nil && !errors.Is(err, harness.ErrNoHistory) {
 			return nil, err
 		}
