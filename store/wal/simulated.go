@@ -1,6 +1,8 @@
 package wal
 
 import (
+	"bytes"
+	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -23,5 +25,24 @@ func (s simulatedFiles) create(path string, size int64, _ bool) (file, error) {
 	if size > s.host.FreeBytes() {
 		return nil, &os.PathError{Op: "fallocate", Path: path, Err: unix.ENOSPC}
 	}
-	return s.osFiles.create(path, size, false)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.Truncate(size); err != nil {
+		return nil, errors.Join(err, f.Close(), os.Remove(path))
+	}
+	return sparseFile{osFile{f}}, nil
+}
+
+// sparseFile is a new file that omits the zeros with which fillNew fills it. Storing them would take
+// most of the time of a short simulation.
+type sparseFile struct{ osFile }
+
+// WriteAt implements file.
+func (f sparseFile) WriteAt(b []byte, off int64) (int, error) {
+	if len(b) == fillBytes && bytes.Count(b, []byte{0}) == len(b) {
+		return len(b), nil
+	}
+	return f.osFile.WriteAt(b, off)
 }
