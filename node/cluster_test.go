@@ -60,7 +60,7 @@ func startClusterWith(t *testing.T, n int, adjust func(i int, o *Options)) *clus
 	}
 	for i := range n {
 		c.opts = append(c.opts, Options{Dir: t.TempDir(), Self: addrs[i], Cluster: true, InitialNodes: addrs,
-			Databases: 1, Timeout: 150 * time.Millisecond,
+			Databases: 1, Timeout: 150 * time.Millisecond, Network: testNetwork,
 			ReplaceWithin: func() time.Duration { return 2 * time.Second }, // A short stall causes no election.
 			Fatal:         func(err error) { panic(err) },
 			Logger:        hclog.New(&hclog.LoggerOptions{Name: fmt.Sprint("n", i), Level: level})})
@@ -176,49 +176,51 @@ func (c *cluster) do(args ...string) (string, error) {
 
 func TestClusterFormsAndSurvives(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	c.wait("all slots served", c.serves)
-	for i := range 100 {
-		// A busy machine can cost a leader its place; these commands may be repeated.
-		c.wait("a write", func() bool {
-			r, err := c.do("SET", fmt.Sprint("k", i), fmt.Sprint("v", i))
-			if err == nil && r != "+OK\r\n" {
-				t.Fatalf("SET: %q", r)
-			}
-			return err == nil
-		})
-	}
-	check := func() {
-		t.Helper()
+	simulate(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.wait("all slots served", c.serves)
 		for i := range 100 {
-			v := fmt.Sprint("v", i)
-			c.wait("a read", func() bool {
-				r, err := c.do("GET", fmt.Sprint("k", i))
-				if err == nil && r != fmt.Sprintf("$%d\r\n%s\r\n", len(v), v) {
-					t.Fatalf("GET k%d: %q", i, r)
+			// A busy machine can cost a leader its place; these commands may be repeated.
+			c.wait("a write", func() bool {
+				r, err := c.do("SET", fmt.Sprint("k", i), fmt.Sprint("v", i))
+				if err == nil && r != "+OK\r\n" {
+					t.Fatalf("SET: %q", r)
 				}
 				return err == nil
 			})
 		}
-	}
-	check()
-	c.stop(0)
-	c.wait("the others serve", c.serves)
-	check()
-	c.start(0)
-	c.wait("leadership is back", c.serves)
-	check()
+		check := func() {
+			t.Helper()
+			for i := range 100 {
+				v := fmt.Sprint("v", i)
+				c.wait("a read", func() bool {
+					r, err := c.do("GET", fmt.Sprint("k", i))
+					if err == nil && r != fmt.Sprintf("$%d\r\n%s\r\n", len(v), v) {
+						t.Fatalf("GET k%d: %q", i, r)
+					}
+					return err == nil
+				})
+			}
+		}
+		check()
+		c.stop(0)
+		c.wait("the others serve", c.serves)
+		check()
+		c.start(0)
+		c.wait("leadership is back", c.serves)
+		check()
 
-	// A wiped node comes back as another one and takes the old one's place.
-	old := c.nodes[1].ID()
-	c.stop(1)
-	c.opts[1].Dir = t.TempDir()
-	c.start(1)
-	c.wait("the new node leads its group", func() bool {
-		m := c.nodes[0].Map()
-		return m.Nodes[old] == nil && len(m.Nodes) == 3 && c.serves()
+		// A wiped node comes back as another one and takes the old one's place.
+		old := c.nodes[1].ID()
+		c.stop(1)
+		c.opts[1].Dir = t.TempDir()
+		c.start(1)
+		c.wait("the new node leads its group", func() bool {
+			m := c.nodes[0].Map()
+			return m.Nodes[old] == nil && len(m.Nodes) == 3 && c.serves()
+		})
+		check()
 	})
-	check()
 }
 
 func TestPlainNode(t *testing.T) {
@@ -273,47 +275,49 @@ func TestStartWithoutRoom(t *testing.T) {
 // group goes on, and a restart leaves it out again.
 func TestPanickingCommand(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	c.wait("all slots served", c.serves)
-	// The leader may change before a proposal: then nothing was executed.
-	c.wait("a value is there", func() bool {
-		r, err := c.do("SET", "k", "before")
-		return r == "+OK\r\n" && err == nil
-	})
-	slot := int(hashslot.Of([]byte("k")))
-	c.wait("the command is in the log", func() bool {
-		for _, n := range c.nodes {
-			g, _ := n.Router.Route(slot)
-			if g == nil {
-				continue
-			}
-			err := g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Panic()}, Reply: &resp.Writer{Proto: 2}})
-			if err == nil || !errors.Is(err, store.ErrUncertain) && !errors.Is(err, store.ErrNotLeader) {
-				t.Fatalf("the client heard %v", err)
-			}
-			return errors.Is(err, store.ErrUncertain)
-		}
-		return false
-	})
-	check := func(want string) {
-		t.Helper()
-		c.wait("the group serves "+want, func() bool {
-			r, err := c.do("GET", "k")
-			return err == nil && strings.Contains(r, want)
+	simulate(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.wait("all slots served", c.serves)
+		// The leader may change before a proposal: then nothing was executed.
+		c.wait("a value is there", func() bool {
+			r, err := c.do("SET", "k", "before")
+			return r == "+OK\r\n" && err == nil
 		})
-	}
-	check("before")
-	c.wait("a write is taken", func() bool {
-		r, err := c.do("SET", "k", "after")
-		return err == nil && r == "+OK\r\n"
+		slot := int(hashslot.Of([]byte("k")))
+		c.wait("the command is in the log", func() bool {
+			for _, n := range c.nodes {
+				g, _ := n.Router.Route(slot)
+				if g == nil {
+					continue
+				}
+				err := g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Panic()}, Reply: &resp.Writer{Proto: 2}})
+				if err == nil || !errors.Is(err, store.ErrUncertain) && !errors.Is(err, store.ErrNotLeader) {
+					t.Fatalf("the client heard %v", err)
+				}
+				return errors.Is(err, store.ErrUncertain)
+			}
+			return false
+		})
+		check := func(want string) {
+			t.Helper()
+			c.wait("the group serves "+want, func() bool {
+				r, err := c.do("GET", "k")
+				return err == nil && strings.Contains(r, want)
+			})
+		}
+		check("before")
+		c.wait("a write is taken", func() bool {
+			r, err := c.do("SET", "k", "after")
+			return err == nil && r == "+OK\r\n"
+		})
+		for i := range c.nodes {
+			c.stop(i)
+		}
+		for i := range c.nodes {
+			c.start(i)
+		}
+		check("after")
 	})
-	for i := range c.nodes {
-		c.stop(i)
-	}
-	for i := range c.nodes {
-		c.start(i)
-	}
-	check("after")
 }
 
 // TestIdentityGone: data without the file that says whose it is isn't taken for leftovers.
@@ -396,100 +400,104 @@ func TestUnreadableData(t *testing.T) {
 // full, ends instead of waiting for ever for what nobody will do.
 func TestJoinWithoutRoom(t *testing.T) {
 	t.Parallel()
-	reported := make(chan error, 1)
-	startClusterWith(t, 3, func(i int, o *Options) {
-		var asked atomic.Bool
-		o.Files = func(group uint32, dir string) (*store.Files, error) {
-			if i == 2 && group == core.ControlGroup && !asked.Swap(true) {
-				return nil, unix.ENOSPC
+	simulate(t, func(t *testing.T) {
+		reported := make(chan error, 1)
+		startClusterWith(t, 3, func(i int, o *Options) {
+			var asked atomic.Bool
+			o.Files = func(group uint32, dir string) (*store.Files, error) {
+				if i == 2 && group == core.ControlGroup && !asked.Swap(true) {
+					return nil, unix.ENOSPC
+				}
+				return store.OpenFiles(dir, false, o.Logger)
 			}
-			return store.OpenFiles(dir, false, o.Logger)
-		}
-		if i == 2 {
-			o.Fatal = func(err error) { reported <- err }
+			if i == 2 {
+				o.Fatal = func(err error) { reported <- err }
+			}
+		})
+		select {
+		case err := <-reported:
+			if !errors.Is(err, unix.ENOSPC) {
+				t.Error(err)
+			}
+		case <-time.After(10 * time.Second):
+			t.Error("nothing was reported")
 		}
 	})
-	select {
-	case err := <-reported:
-		if !errors.Is(err, unix.ENOSPC) {
-			t.Error(err)
-		}
-	case <-time.After(10 * time.Second):
-		t.Error("nothing was reported")
-	}
 }
 
 // TestNotWhereItWas: a node that isn't where its cluster has known it is found, and says so as long as it is alone; and
 // of two processes with the same data one ends.
 func TestNotWhereItWas(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	c.wait("the cluster serves", c.serves)
-	c.stop(0)
-	c.stop(1)
-	c.stop(2)
-	copied := t.TempDir()
-	if err := os.CopyFS(copied, os.DirFS(c.opts[1].Dir)); err != nil {
-		t.Fatal(err)
-	}
+	simulate(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.wait("the cluster serves", c.serves)
+		c.stop(0)
+		c.stop(1)
+		c.stop(2)
+		copied := t.TempDir()
+		if err := os.CopyFS(copied, os.DirFS(c.opts[1].Dir)); err != nil {
+			t.Fatal(err)
+		}
 
-	before, logger := c.opts[1].Self.PeerAddr(), c.opts[1].Logger
-	c.opts[1].Self.PeerPort = freePort(t)
-	said := make(chan string, 100)
-	c.opts[1].Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: lines(said)})
-	fatal := make(chan error, 1)
-	ends := func(err error) {
-		select {
-		case fatal <- err:
-		default: // the other one has noticed, too
-		}
-	}
-	c.opts[1].Fatal = ends
-	c.start(1)
-	for wait := time.After(time.Minute); ; {
-		select {
-		case line := <-said:
-			if !strings.Contains(line, "address has changed, and it has not found a majority") {
-				continue
+		before, logger := c.opts[1].Self.PeerAddr(), c.opts[1].Logger
+		c.opts[1].Self.PeerPort = freePort(t)
+		said := make(chan string, 100)
+		c.opts[1].Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: lines(said)})
+		fatal := make(chan error, 1)
+		ends := func(err error) {
+			select {
+			case fatal <- err:
+			default: // the other one has noticed, too
 			}
-			if !strings.Contains(line, before) {
-				t.Error(line)
+		}
+		c.opts[1].Fatal = ends
+		c.start(1)
+		for wait := time.After(time.Minute); ; {
+			select {
+			case line := <-said:
+				if !strings.Contains(line, "address has changed, and it has not found a majority") {
+					continue
+				}
+				if !strings.Contains(line, before) {
+					t.Error(line)
+				}
+			case <-wait:
+				t.Error("nobody says that the node has moved")
 			}
-		case <-wait:
-			t.Error("nobody says that the node has moved")
+			break
 		}
-		break
-	}
-	c.opts[1].Logger = logger
-	c.start(0)
-	c.wait("two nodes elect a leader", func() bool {
-		control := c.nodes[0].Control()
-		if control == nil {
-			return false
+		c.opts[1].Logger = logger
+		c.start(0)
+		c.wait("two nodes elect a leader", func() bool {
+			control := c.nodes[0].Control()
+			if control == nil {
+				return false
+			}
+			id, _ := control.Leader()
+			return id != ""
+		})
+
+		// The copy knows only where the node was before.
+		double := c.opts[2]
+		double.Dir = copied
+		double.Fatal = ends
+		n, err := Open(double)
+		if err != nil {
+			t.Fatal(err)
 		}
-		id, _ := control.Leader()
-		return id != ""
+		select {
+		case err := <-fatal:
+			if !strings.Contains(err.Error(), "another process") {
+				t.Error(err)
+			}
+		case <-time.After(time.Minute):
+			t.Error("a node runs twice")
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
 	})
-
-	// The copy knows only where the node was before.
-	double := c.opts[2]
-	double.Dir = copied
-	double.Fatal = ends
-	n, err := Open(double)
-	if err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case err := <-fatal:
-		if !strings.Contains(err.Error(), "another process") {
-			t.Error(err)
-		}
-	case <-time.After(time.Minute):
-		t.Error("a node runs twice")
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // lines is a writer that passes on what a logger writes; nobody need read it.

@@ -26,13 +26,15 @@ import (
 func TestEvictionSearch(t *testing.T) {
 	for _, nodes := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			c := startCache(t, nodes, rand.New(rand.NewPCG(seeds.New(t), 0)))
-			steps := []func(){c.burst, c.burst, c.resize, c.resize, c.addValuable, c.stopOrStart}
-			c.check(c.fill)
-			c.check(c.addValuable)
-			for range 8 {
-				c.check(steps[c.rand.IntN(len(steps))])
-			}
+			simulate(t, func(t *testing.T) {
+				c := startCache(t, nodes, rand.New(rand.NewPCG(seeds.New(t), 0)))
+				steps := []func(){c.burst, c.burst, c.resize, c.resize, c.addValuable, c.stopOrStart}
+				c.check(c.fill)
+				c.check(c.addValuable)
+				for range 8 {
+					c.check(steps[c.rand.IntN(len(steps))])
+				}
+			})
 		})
 	}
 }

@@ -12,60 +12,62 @@ import (
 // the log says once what is missing, and when that is over.
 func TestLogsWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
-	said := make(chan string, 1000)
-	c := startClusterWith(t, 3, func(i int, o *Options) {
-		o.NodeTimeout = 300 * time.Millisecond
-		if i == 0 {
-			o.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Info, Output: lines(said)})
-		}
-	})
-	heard := func() (all string) {
-		for {
-			select {
-			case line := <-said:
-				all += line
-			default:
-				return all
+	simulate(t, func(t *testing.T) {
+		said := make(chan string, 1000)
+		c := startClusterWith(t, 3, func(i int, o *Options) {
+			o.NodeTimeout = 300 * time.Millisecond
+			if i == 0 {
+				o.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Info, Output: lines(said)})
+			}
+		})
+		heard := func() (all string) {
+			for {
+				select {
+				case line := <-said:
+					all += line
+				default:
+					return all
+				}
 			}
 		}
-	}
-	const waits, over = "waiting for other nodes: ", "a majority of the cluster's nodes is reachable: "
-	c.wait("the cluster serves", c.serves)
-	c.stop(1)
-	c.stop(2)
-	c.stop(0)
-	heard()
-	c.start(0)
-	log := ""
-	c.wait("it says what it waits for", func() bool { log += heard(); return strings.Contains(log, waits) })
-	time.Sleep(3 * time.Second)                 // longer than it would count as loading
-	_, log, _ = strings.Cut(log+heard(), waits) // before it, files may have taken long to load
-	if strings.Contains(log, waits) || strings.Contains(log, "loading") || strings.Contains(log, over) ||
-		!strings.Contains(log, c.opts[1].Self.PeerAddr()) || !strings.Contains(log, c.opts[2].Self.PeerAddr()) {
-		t.Error(log)
-	}
-	c.start(1)
-	c.wait("it says that this is over", func() bool { return strings.Contains(heard(), over) })
+		const waits, over = "waiting for other nodes: ", "a majority of the cluster's nodes is reachable: "
+		c.wait("the cluster serves", c.serves)
+		c.stop(1)
+		c.stop(2)
+		c.stop(0)
+		heard()
+		c.start(0)
+		log := ""
+		c.wait("it says what it waits for", func() bool { log += heard(); return strings.Contains(log, waits) })
+		time.Sleep(3 * time.Second)                 // longer than it would count as loading
+		_, log, _ = strings.Cut(log+heard(), waits) // before it, files may have taken long to load
+		if strings.Contains(log, waits) || strings.Contains(log, "loading") || strings.Contains(log, over) ||
+			!strings.Contains(log, c.opts[1].Self.PeerAddr()) || !strings.Contains(log, c.opts[2].Self.PeerAddr()) {
+			t.Error(log)
+		}
+		c.start(1)
+		c.wait("it says that this is over", func() bool { return strings.Contains(heard(), over) })
 
-	c.stop(0)
-	heard()
-	fresh := c.opts[0]
-	fresh.Dir, fresh.InitialNodes = t.TempDir(), []Address{fresh.Self, {Host: "127.0.0.1", Port: 7, PeerPort: freePort(t)}, {Host: "127.0.0.1", Port: 8, PeerPort: freePort(t)}}
-	n, err := Open(fresh)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
-	log = ""
-	c.wait("it says what it needs to form a cluster", func() bool {
-		log += heard()
-		return strings.Contains(log, "no answer from 127.0.0.1:7, 127.0.0.1:8: ")
+		c.stop(0)
+		heard()
+		fresh := c.opts[0]
+		fresh.Dir, fresh.InitialNodes = t.TempDir(), []Address{fresh.Self, {Host: "127.0.0.1", Port: 7, PeerPort: freePort(t)}, {Host: "127.0.0.1", Port: 8, PeerPort: freePort(t)}}
+		n, err := Open(fresh)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		log = ""
+		c.wait("it says what it needs to form a cluster", func() bool {
+			log += heard()
+			return strings.Contains(log, "no answer from 127.0.0.1:7, 127.0.0.1:8: ")
+		})
+		c.wait("its status gives the same reason", func() bool {
+			return strings.Contains(n.Placement.Redundancy().Reason, "no answer from 127.0.0.1:7, 127.0.0.1:8: ")
+		})
+		time.Sleep(time.Second)
+		if log += heard(); strings.Count(log, "waiting to form") != 1 {
+			t.Error(log)
+		}
 	})
-	c.wait("its status gives the same reason", func() bool {
-		return strings.Contains(n.Placement.Redundancy().Reason, "no answer from 127.0.0.1:7, 127.0.0.1:8: ")
-	})
-	time.Sleep(time.Second)
-	if log += heard(); strings.Count(log, "waiting to form") != 1 {
-		t.Error(log)
-	}
 }

@@ -69,55 +69,59 @@ func (c *cluster) atLevel(l rules.Level) bool {
 // at the newest level.
 func TestMachinesNeedProof(t *testing.T) {
 	t.Parallel()
-	log := &textLog{}
-	c := startClusterWith(t, 3, farApart(log, func(*Options) {}))
-	c.wait("the reason is in the log", func() bool {
-		return log.has("waiting to form or join a cluster") && log.has("set masterauth to the same secret")
+	simulate(t, func(t *testing.T) {
+		log := &textLog{}
+		c := startClusterWith(t, 3, farApart(log, func(*Options) {}))
+		c.wait("the reason is in the log", func() bool {
+			return log.has("waiting to form or join a cluster") && log.has("set masterauth to the same secret")
+		})
+		if c.nodes[0].Map().Cluster != "" {
+			t.Fatal("a cluster was formed")
+		}
+		c.setSecret("secret")
+		c.wait("the cluster serves", c.serves)
+		c.wait("the level is noted", func() bool { return c.atLevel(rules.Newest) })
+		if log.has("feature level: level=2") {
+			t.Error("the cluster began at an earlier level")
+		}
+		if err := c.nodes[0].Security.NeedsNoProof(); !errors.Is(err, membership.ErrProofNeededForTest) {
+			t.Errorf("doing without a secret: %v", err)
+		}
 	})
-	if c.nodes[0].Map().Cluster != "" {
-		t.Fatal("a cluster was formed")
-	}
-	c.setSecret("secret")
-	c.wait("the cluster serves", c.serves)
-	c.wait("the level is noted", func() bool { return c.atLevel(rules.Newest) })
-	if log.has("feature level: level=2") {
-		t.Error("the cluster began at an earlier level")
-	}
-	if err := c.nodes[0].Security.NeedsNoProof(); !errors.Is(err, membership.ErrProofNeededForTest) {
-		t.Errorf("doing without a secret: %v", err)
-	}
 }
 
 // TestUpgradeOverNetwork begins with what nodes of release 0.2.0 leave: a cluster of several machines that proves
 // nothing. It serves, and its level rises when a secret is set.
 func TestUpgradeOverNetwork(t *testing.T) {
 	t.Parallel()
-	log := &textLog{}
-	c := startClusterWith(t, 3, farApart(log, func(o *Options) {
-		o.Protection.Secret = "only to form it"
-		o.MaxLevel = func() rules.Level { return rules.ProvenNodes - 1 }
-	}))
-	c.wait("the cluster serves", c.serves)
-	c.wait("the level is noted", func() bool { return c.atLevel(rules.ProvenNodes - 1) })
-	for i := range c.nodes {
-		c.stop(i)
-		if err := os.Remove(filepath.Join(c.opts[i].Dir, "masterauth.json")); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		log := &textLog{}
+		c := startClusterWith(t, 3, farApart(log, func(o *Options) {
+			o.Protection.Secret = "only to form it"
+			o.MaxLevel = func() rules.Level { return rules.ProvenNodes - 1 }
+		}))
+		c.wait("the cluster serves", c.serves)
+		c.wait("the level is noted", func() bool { return c.atLevel(rules.ProvenNodes - 1) })
+		for i := range c.nodes {
+			c.stop(i)
+			if err := os.Remove(filepath.Join(c.opts[i].Dir, "masterauth.json")); err != nil {
+				t.Fatal(err)
+			}
+			c.opts[i].Protection.Secret, c.opts[i].MaxLevel = "", nil
 		}
-		c.opts[i].Protection.Secret, c.opts[i].MaxLevel = "", nil
-	}
-	for i := range c.nodes {
-		c.start(i)
-	}
-	c.wait("the cluster serves without a secret", c.serves)
-	c.wait("the warning", func() bool { return log.has("admitted an unauthenticated node") })
-	c.wait("all nodes have reported", func() bool { return c.nodes[0].Releases() != "" && !strings.Contains(c.nodes[0].Releases(), "unknown") })
-	time.Sleep(3 * core.ReconcileInterval) // in which the level would rise
-	if !c.atLevel(rules.ProvenNodes-1) || c.nodes[0].HighestLevel() != rules.ProvenNodes-1 {
-		t.Fatal("the level has risen though nobody can prove anything")
-	}
-	c.setSecret("secret")
-	c.wait("the level rises", func() bool { return c.atLevel(rules.Newest) })
-	c.wait("only the secret counts", func() bool { return len(membership.KeyringForTest(&c.nodes[0].Security).Keys()) == 1 })
-	c.wait("the cluster serves", c.serves)
+		for i := range c.nodes {
+			c.start(i)
+		}
+		c.wait("the cluster serves without a secret", c.serves)
+		c.wait("the warning", func() bool { return log.has("admitted an unauthenticated node") })
+		c.wait("all nodes have reported", func() bool { return c.nodes[0].Releases() != "" && !strings.Contains(c.nodes[0].Releases(), "unknown") })
+		time.Sleep(3 * core.ReconcileInterval) // in which the level would rise
+		if !c.atLevel(rules.ProvenNodes-1) || c.nodes[0].HighestLevel() != rules.ProvenNodes-1 {
+			t.Fatal("the level has risen though nobody can prove anything")
+		}
+		c.setSecret("secret")
+		c.wait("the level rises", func() bool { return c.atLevel(rules.Newest) })
+		c.wait("only the secret counts", func() bool { return len(membership.KeyringForTest(&c.nodes[0].Security).Keys()) == 1 })
+		c.wait("the cluster serves", c.serves)
+	})
 }

@@ -11,68 +11,72 @@ import (
 // written is still there afterwards, and the group serves.
 func TestOneReplicaGivesUpAtATime(t *testing.T) {
 	t.Parallel()
-	c := startClusterWith(t, 3, calm)
-	c.wait("all slots served", c.serves)
-	if _, err := c.do("SET", "kept", "value"); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range c.nodes {
-		c.wait("all have the key", func() bool { return valueAt(n, "kept") == "value" })
-	}
-	var all sync.WaitGroup
-	for _, n := range c.nodes {
-		all.Go(func() { storage.RebuildReplicaForTest(&n.Repair, n.Router.GroupOf([]byte("kept")), "a test says so") })
-	}
-	all.Wait()
-	for _, n := range c.nodes {
-		c.wait("all have the key again, and vote", func() bool {
-			g := n.Router.GroupOf([]byte("kept"))
-			return valueAt(n, "kept") == "value" && !g.Recovering()
-		})
-		if n.Repair.Compared().Renewed != 1 {
-			t.Errorf("renewed %d times", n.Repair.Compared().Renewed)
+	simulate(t, func(t *testing.T) {
+		c := startClusterWith(t, 3, calm)
+		c.wait("all slots served", c.serves)
+		if _, err := c.do("SET", "kept", "value"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	c.wait("all slots served", c.serves)
+		for _, n := range c.nodes {
+			c.wait("all have the key", func() bool { return valueAt(n, "kept") == "value" })
+		}
+		var all sync.WaitGroup
+		for _, n := range c.nodes {
+			all.Go(func() { storage.RebuildReplicaForTest(&n.Repair, n.Router.GroupOf([]byte("kept")), "a test says so") })
+		}
+		all.Wait()
+		for _, n := range c.nodes {
+			c.wait("all have the key again, and vote", func() bool {
+				g := n.Router.GroupOf([]byte("kept"))
+				return valueAt(n, "kept") == "value" && !g.Recovering()
+			})
+			if n.Repair.Compared().Renewed != 1 {
+				t.Errorf("renewed %d times", n.Repair.Compared().Renewed)
+			}
+		}
+		c.wait("all slots served", c.serves)
+	})
 }
 
 // TestUnsoundReplicaHasNoSay: a leader whose state is wrong isn't outvoted with the help of a replica that lacks the data itself.
 func TestUnsoundReplicaHasNoSay(t *testing.T) {
 	t.Parallel()
-	c := startClusterWith(t, 3, calm)
-	c.wait("all slots served", c.serves)
-	const key = "damaged"
-	for _, value := range []string{"1", "2"} {
-		if _, err := c.do("SET", key, value); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		c := startClusterWith(t, 3, calm)
+		c.wait("all slots served", c.serves)
+		const key = "damaged"
+		for _, value := range []string{"1", "2"} {
+			if _, err := c.do("SET", key, value); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	var leader *Node
-	var others []*Node
-	for _, n := range c.nodes {
-		c.wait("all have the key", func() bool { return valueAt(n, key) == "2" })
-		if n.Router.GroupOf([]byte(key)).Serving() != 0 {
-			leader = n
-		} else {
-			others = append(others, n)
+		var leader *Node
+		var others []*Node
+		for _, n := range c.nodes {
+			c.wait("all have the key", func() bool { return valueAt(n, key) == "2" })
+			if n.Router.GroupOf([]byte(key)).Serving() != 0 {
+				leader = n
+			} else {
+				others = append(others, n)
+			}
 		}
-	}
-	group := leader.Router.GroupOf([]byte(key)).ID()
-	storage.DiscardingForTest(&others[0].Repair).Store(group, true)
-	leader.Router.GroupOf([]byte(key)).Comparison.Damage(0, []byte(key))
-	for _, cmd := range [][]string{{"DEL", key}, {"SET", key, "3"}, {"SET", key, "4"}} {
-		if _, err := c.do(cmd...); err != nil {
-			t.Fatal(err)
+		group := leader.Router.GroupOf([]byte(key)).ID()
+		storage.DiscardingForTest(&others[0].Repair).Store(group, true)
+		leader.Router.GroupOf([]byte(key)).Comparison.Damage(0, []byte(key))
+		for _, cmd := range [][]string{{"DEL", key}, {"SET", key, "3"}, {"SET", key, "4"}} {
+			if _, err := c.do(cmd...); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for _, n := range others {
-		c.wait("the followers refuse what it has proposed", func() bool { _, refused := storage.RefusalsForTest(&n.Repair).Load(group); return refused })
-	}
-	of, _ := storage.RefusalsForTest(&others[1].Repair).Load(group)
-	if said, unsound := storage.PollVotersForTest(&others[1].Repair, t.Context(), others[1].Router.GroupOf([]byte(key)), of.(*storage.RefusalForTest)); said != storage.NoOpinionForTest || !unsound {
-		t.Errorf("opinion %d, unsound %v", said, unsound)
-	}
-	storage.DiscardingForTest(&others[0].Repair).Delete(group)
-	c.wait("the leader is outvoted", func() bool { return leader.Repair.Compared().Renewed == 1 })
-	c.wait("all slots served", c.serves)
+		for _, n := range others {
+			c.wait("the followers refuse what it has proposed", func() bool { _, refused := storage.RefusalsForTest(&n.Repair).Load(group); return refused })
+		}
+		of, _ := storage.RefusalsForTest(&others[1].Repair).Load(group)
+		if said, unsound := storage.PollVotersForTest(&others[1].Repair, t.Context(), others[1].Router.GroupOf([]byte(key)), of.(*storage.RefusalForTest)); said != storage.NoOpinionForTest || !unsound {
+			t.Errorf("opinion %d, unsound %v", said, unsound)
+		}
+		storage.DiscardingForTest(&others[0].Repair).Delete(group)
+		c.wait("the leader is outvoted", func() bool { return leader.Repair.Compared().Renewed == 1 })
+		c.wait("all slots served", c.serves)
+	})
 }

@@ -55,6 +55,7 @@ var layers = [][]string{
 	{"node/internal/core"},
 	{"node/forward", "node/lending", "node/offline"},
 	{"node/datadir", "node/internal/delivery", "node/internal/shardrpc", "internal/dispatch"},
+	{"test/bubble"},
 	{"transport/peer"},
 	{"store"},
 	{"slots"},

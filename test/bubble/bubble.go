@@ -5,8 +5,8 @@
 // the process, and Go does not let a channel or timer cross from one bubble to another. In a child,
 // a test can also replace that state, and a crash or a clock that stands still ends only one test.
 //
-// A child has one processor and the lowest priority. Simulated time makes it immune to load, so it
-// leaves the machine to any test that uses the real clock.
+// To save CPU time, a child uses one processor, and derives keys from passwords with fewer
+// iterations.
 package bubble
 
 import (
@@ -24,6 +24,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/keycost"
 	"github.com/quorate/quorate/test/flaky"
 )
 
@@ -52,8 +53,8 @@ func Run(t *testing.T, test func(t *testing.T)) {
 		enter(t, test)
 		return
 	}
-	child := exec.CommandContext(t.Context(), "nice", childCommand(t)...)
-	child.Env = append(os.Environ(), childEnv+"=yes", flaky.Env+"=", "GOMAXPROCS=1")
+	child := exec.CommandContext(t.Context(), os.Args[0], childArgs(t)...)
+	child.Env = append(os.Environ(), childEnv+"=yes", flaky.Env+"=", keycost.Cheap+"=yes", "GOMAXPROCS=1")
 	out, err := child.CombinedOutput()
 	switch {
 	case err != nil:
@@ -67,10 +68,10 @@ func Run(t *testing.T, test func(t *testing.T)) {
 // indented keeps the result lines of the child from being read as those of the test program.
 func indented(out []byte) []byte { return regexp.MustCompile(`(?m)^`).ReplaceAll(out, []byte("| ")) }
 
-// childCommand returns the arguments of nice that run only t, with the flags that tests define.
-func childCommand(t *testing.T) []string {
+// childArgs returns the arguments that run only t, with the flags that tests define.
+func childArgs(t *testing.T) []string {
 	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	args := []string{"-n", "19", program(), "-test.v", "-test.run=" + pattern, "-test.timeout=" + limit.String()}
+	args := []string{"-test.v", "-test.run=" + pattern, "-test.timeout=" + limit.String()}
 	flag.Visit(func(f *flag.Flag) {
 		if !strings.HasPrefix(f.Name, "test.") || f.Name == "test.short" || f.Name == "test.gocoverdir" {
 			args = append(args, "-"+f.Name+"="+f.Value.String())
@@ -78,16 +79,6 @@ func childCommand(t *testing.T) []string {
 	})
 	return args
 }
-
-// program returns the path of the test program. Its first argument may be /proc/self/exe, which
-// would name nice.
-var program = sync.OnceValue(func() string {
-	path, err := os.Executable()
-	if err != nil {
-		return os.Args[0]
-	}
-	return path
-})
 
 // enter runs test in a bubble of this process.
 func enter(t *testing.T, test func(t *testing.T)) {

@@ -15,13 +15,14 @@ import (
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/server"
+	"github.com/quorate/quorate/test/bubble"
 	"github.com/quorate/quorate/transport/peer/simnet"
 )
 
-// Server is one run of a server's process on a simulated host. It implements the network of a
-// simulated.Host, and its user adds the disk. It is safe for concurrent use.
+// Server is one run of a server's process on a simulated host. It implements simulated.Host,
+// with a healthy disk. It is safe for concurrent use.
 type Server struct {
-	host *simnet.Host
+	bubble.Host
 	dir  string
 	ctx  context.Context
 	stop context.CancelFunc
@@ -35,7 +36,7 @@ type Server struct {
 // NewServer returns a server that keeps its files in dir. It does not run yet.
 func NewServer(host *simnet.Host, dir string) *Server {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Server{host: host, dir: dir, ctx: ctx, stop: stop}
+	return &Server{Host: bubble.Host{Host: host}, dir: dir, ctx: ctx, stop: stop}
 }
 
 // Prepare returns the server's main function for a command line. The server uses machine, which
@@ -68,7 +69,7 @@ func (s *Server) Stop() { s.stop() }
 // Kill at a time, on any server.
 func (s *Server) Kill(next string) error {
 	synctest.Wait() // Now nothing writes to the files.
-	err := os.CopyFS(next, os.DirFS(s.dir))
+	err := copyFiles(next, s.dir)
 	s.Disconnect()
 	s.stop()
 	return err
@@ -105,7 +106,7 @@ func (s *Server) own(socket io.Closer, err error) error {
 
 // Listen implements simulated.Host.
 func (s *Server) Listen(addr string) (net.Listener, error) {
-	l, err := s.host.Listen(addr)
+	l, err := s.Host.Listen(addr)
 	if err := s.own(l, err); err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func (s *Server) Listen(addr string) (net.Listener, error) {
 
 // Dial implements simulated.Host.
 func (s *Server) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, err := s.host.Dial(ctx, addr)
+	c, err := s.Host.Dial(ctx, addr)
 	if err := s.own(c, err); err != nil {
 		return nil, err
 	}

@@ -16,7 +16,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -24,26 +23,14 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/test/bubble"
 	"github.com/quorate/quorate/test/harness"
-	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/tool"
 	"github.com/quorate/quorate/transport/peer/simnet"
 )
-
-// The time that a packet and a write to the disk take. Without them, a client that writes in a loop
-// would keep the clock from advancing.
-const (
-	linkDelay = 250 * time.Microsecond
-	diskDelay = 2 * time.Millisecond
-)
-
-// loopback is the one host of the simulated network. Servers differ by port, as real ones do.
-const loopback = "127.0.0.1"
 
 // host is where the test and its servers are, or nil if they are real.
 var host *simnet.Host
@@ -57,9 +44,7 @@ func Run(t *testing.T, test func(t *testing.T)) {
 		return
 	}
 	bubble.Run(t, func(t *testing.T) {
-		network := simnet.New(seeds.New(t))
-		network.SetDelay(loopback, loopback, linkDelay, linkDelay/2)
-		host = network.Host(loopback)
+		host = bubble.NewHost(t).Host
 		w := &world{dir: t.TempDir(), turn: make(chan struct{}, 1)}
 		t.Cleanup(w.servers.Wait) // Killed servers still use their directories.
 		simulated.Route(host)
@@ -72,9 +57,9 @@ func Run(t *testing.T, test func(t *testing.T)) {
 // Connect to it with test/wire.
 func Listen() (net.Listener, error) {
 	if host != nil {
-		return host.Listen(loopback + ":0")
+		return host.Listen(bubble.Loopback + ":0")
 	}
-	return net.Listen("tcp", loopback+":0")
+	return net.Listen("tcp", bubble.Loopback+":0")
 }
 
 // Tool runs a subcommand of quorate inside the test's process, where it can reach simulated servers.
@@ -125,7 +110,7 @@ func (w *world) launch(l harness.Launch) (harness.Instance, error) {
 		return nil, err
 	}
 	i.Server = NewServer(host, dir)
-	run, err := i.Prepare(i, slices.Concat(l.Args, []string{"--bind", loopback, "--logfile", dir + ".log"}))
+	run, err := i.Prepare(i, slices.Concat(l.Args, []string{"--bind", bubble.Loopback, "--logfile", dir + ".log"}))
 	if err != nil {
 		return nil, err
 	}
@@ -205,18 +190,6 @@ func (i *instance) end(code int, err error) {
 	i.code, i.err = code, err
 	close(i.ended)
 }
-
-// AccessDisk implements simulated.Host.
-func (*instance) AccessDisk() { time.Sleep(diskDelay/2 + rand.N(diskDelay)) }
-
-// FreeBytes implements simulated.Host.
-func (*instance) FreeBytes() int64 { return 1 << 40 }
-
-// Applied implements simulated.Host.
-func (*instance) Applied(uint32, uint64, uint64, []byte) {}
-
-// Diverged implements simulated.Host.
-func (*instance) Diverged(uint32) {}
 
 // Exit implements simulated.Host.
 func (i *instance) Exit(err error) { i.w.servers.Go(func() { i.kill(1, err) }) }

@@ -35,6 +35,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/simulated"
 )
 
 // Network opens and accepts byte streams. It is passed in so that a simulation
@@ -51,8 +52,7 @@ type TCP struct{}
 
 // Dial connects to a TCP address.
 func (TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", addr)
+	return simulated.Dial(ctx, &net.Dialer{}, "tcp", addr)
 }
 
 // Listen listens on a TCP address.
