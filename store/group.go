@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store/fault"
 )
@@ -190,7 +191,7 @@ type Group struct {
 	captureNews  chan struct{}
 	marks        rounds[Mark] // see FetchMark
 	queue        queue
-	proposing    sync.Mutex // held while entries are built and committed; see Import
+	proposing    simulated.Mutex // held while entries are built and committed; see Import
 	throttle     backlogThrottle
 	flight       flight
 	gate         gate // holds back commands for slots that are being migrated

@@ -54,6 +54,11 @@ func PrepareServer() (env []string, err error) {
 // builds with hooks.
 func CheapKeys() error { return os.Setenv(keycost.Cheap, "yes") }
 
+// SmallSegments makes the servers that this test program starts use log segments of 4 MiB. Filling
+// the usual ones with zeros costs more than the rest of a short test. It affects only builds with
+// hooks.
+func SmallSegments() error { return os.Setenv("QUORATE_FAULT_SEGMENT", "4194304") }
+
 // Binary returns the server to test: Hooked in tests with the tag hooks, else as users have it, if QUORATE_BIN doesn't name one.
 func Binary() (string, error) {
 	if simulates {
@@ -80,7 +85,7 @@ var ordinary = sync.OnceValues(func() (string, error) {
 	return Build("quorate")
 })
 
-// Hooked returns the server with all that is for tests only: packages fault and planted, and freed memory is overwritten.
+// Hooked returns the server with all that is for tests only: packages fault and knob, and freed memory is overwritten.
 var Hooked = sync.OnceValues(func() (string, error) { return Build("quorate-hooks", "-tags", "hooks") })
 
 // Build builds a server with flags of "go build", and returns its path in bin.

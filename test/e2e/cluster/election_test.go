@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // usualFailover are the default settings for failover, which the harness otherwise shortens.
@@ -107,36 +108,42 @@ func TestSetSlotAtFormerMaster(t *testing.T) {
 // TestKeylessScriptDuringElection sends a script without keys to a master right after it has lost
 // its leadership, both with and without slots.
 func TestKeylessScriptDuringElection(t *testing.T) {
-	c := e2e.StartLoopbackCluster(t, append([]string{"--quorate-initial-groups", "1"}, usualFailover...)...)
-	e2e.Must(t, c.Divide(t.Context(), 1))
-	for _, addr := range c.Addrs() {
-		e2e.Eventually(t, "scripts without keys run", func() error { return runsScripts(addr) })
-	}
-	for range 3 {
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartLoopbackCluster(t, append([]string{"--quorate-initial-groups", "1"}, usualFailover...)...)
+		e2e.Must(t, c.Divide(t.Context(), 1))
 		for _, addr := range c.Addrs() {
-			e2e.Eventually(t, "the node steps down", func() error { return e2e.ErrorOf(e2e.Ask(addr, "DEBUG", "STEPDOWN")) })
-			if err := runsScripts(addr); err != nil && !strings.Contains(err.Error(), "TRYAGAIN") {
-				t.Fatalf("%s: %v", addr, err)
+			e2e.Eventually(t, "scripts without keys run", func() error { return runsScripts(addr) })
+		}
+		for range 3 {
+			for _, addr := range c.Addrs() {
+				e2e.Eventually(t, "the node steps down", func() error { return e2e.ErrorOf(e2e.Ask(addr, "DEBUG", "STEPDOWN")) })
+				if err := runsScripts(addr); err != nil && !strings.Contains(err.Error(), "TRYAGAIN") {
+					t.Fatalf("%s: %v", addr, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestKeylessScriptAfterRestart sends a script without keys to a restarted master whose shard is
 // still led by another node.
 func TestKeylessScriptAfterRestart(t *testing.T) {
-	c := e2e.StartLoopbackCluster(t, usualFailover...)
-	e2e.Shards(t, c)
-	e2e.Must(t, c.Kill(0))
-	e2e.Eventually(t, "the others serve all slots", func() error {
-		all, err := e2e.Leaders(c.Addr(1))
-		for _, addr := range all {
-			if addr == c.Addr(0) {
-				return fmt.Errorf("%v", all)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartLoopbackCluster(t, usualFailover...)
+		e2e.Shards(t, c)
+		e2e.Must(t, c.Kill(0))
+		e2e.Eventually(t, "the others serve all slots", func() error {
+			all, err := e2e.Leaders(c.Addr(1))
+			for _, addr := range all {
+				if addr == c.Addr(0) {
+					return fmt.Errorf("%v", all)
+				}
 			}
-		}
-		return err
+			return err
+		})
+		e2e.Must(t, c.Restart(0))
+		e2e.Eventually(t, "a script without keys runs", func() error { return runsScripts(c.Addr(0)) })
 	})
-	e2e.Must(t, c.Restart(0))
-	e2e.Eventually(t, "a script without keys runs", func() error { return runsScripts(c.Addr(0)) })
 }

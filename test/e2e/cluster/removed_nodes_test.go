@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -17,56 +18,58 @@ import (
 // why, whether it was running at the time or returns later.
 func TestRemovedNodesEnd(t *testing.T) {
 	t.Parallel()
-	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true,
-		Args: []string{"--cluster-node-timeout", "1000", "--quorate-when-removed", "exit"}})
-	at := c.Addr(0)
-	e2e.Text(t, at, "SET", "k", "1")
-	members, err := e2e.Members(at)
-	e2e.Must(t, err)
-	forget := func(node int) {
-		t.Helper()
-		if r, err := wire.Once(context.Background(), at, e2e.Timeout, "CLUSTER", "FORGET", members[c.Addr(node)].ID); err != nil || string(r.Raw) != "+OK\r\n" {
-			t.Fatalf("CLUSTER FORGET of node %d: %q, %v", node, r.Raw, err)
+	simulation.Run(t, func(t *testing.T) {
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true,
+			Args: []string{"--cluster-node-timeout", "1000", "--quorate-when-removed", "exit"}})
+		at := c.Addr(0)
+		e2e.Text(t, at, "SET", "k", "1")
+		members, err := e2e.Members(at)
+		e2e.Must(t, err)
+		forget := func(node int) {
+			t.Helper()
+			if r, err := wire.Once(context.Background(), at, e2e.Timeout, "CLUSTER", "FORGET", members[c.Addr(node)].ID); err != nil || string(r.Raw) != "+OK\r\n" {
+				t.Fatalf("CLUSTER FORGET of node %d: %q, %v", node, r.Raw, err)
+			}
 		}
-	}
-	ends := func(node int) {
-		t.Helper()
-		p := c.Node(node)
-		select {
-		case <-p.Exited():
-		case <-time.After(e2e.Timeout):
-			t.Fatalf("node %d runs on: %s", node, p.LogTail(10))
+		ends := func(node int) {
+			t.Helper()
+			p := c.Node(node)
+			select {
+			case <-p.Exited():
+			case <-time.After(e2e.Timeout):
+				t.Fatalf("node %d runs on: %s", node, p.LogTail(10))
+			}
+			if log := p.LogTail(1); p.ExitCode() != 69 || !strings.Contains(log, "cannot continue: this node was removed from its cluster") {
+				t.Errorf("node %d: status %d, last line %s", node, p.ExitCode(), log)
+			}
 		}
-		if log := p.LogTail(1); p.ExitCode() != 69 || !strings.Contains(log, "cannot continue: this node was removed from its cluster") {
-			t.Errorf("node %d: status %d, last line %s", node, p.ExitCode(), log)
+		e2e.Must(t, c.Kill(2))
+		forget(2)
+		for range 2 {
+			e2e.Must(t, c.Node(2).Start())
+			ends(2)
 		}
-	}
-	e2e.Must(t, c.Kill(2))
-	forget(2)
-	for range 2 {
-		e2e.Must(t, c.Node(2).Start())
-		ends(2)
-	}
-	forget(1) // a running node
-	ends(1)
-	e2e.Must(t, c.Node(1).Start())
-	ends(1)
-	left, err := e2e.Members(at)
-	if err != nil || len(left) != 1 {
-		t.Errorf("members: %v, %v", left, err)
-	}
-	if got := e2e.Text(t, at, "GET", "k"); got != "1" {
-		t.Errorf("k is %q", got)
-	}
-	// The removal is tied to the data directory. Without it, the node is new.
-	e2e.Must(t, c.Wipe(1))
-	e2e.Must(t, c.Node(1).Start())
-	e2e.Eventually(t, "it joins as a new one", func() error {
+		forget(1) // a running node
+		ends(1)
+		e2e.Must(t, c.Node(1).Start())
+		ends(1)
 		left, err := e2e.Members(at)
-		if err == nil && (len(left) != 2 || left[c.Addr(1)].ID == members[c.Addr(1)].ID) {
-			err = fmt.Errorf("%v", left)
+		if err != nil || len(left) != 1 {
+			t.Errorf("members: %v, %v", left, err)
 		}
-		return err
+		if got := e2e.Text(t, at, "GET", "k"); got != "1" {
+			t.Errorf("k is %q", got)
+		}
+		// The removal is tied to the data directory. Without it, the node is new.
+		e2e.Must(t, c.Wipe(1))
+		e2e.Must(t, c.Node(1).Start())
+		e2e.Eventually(t, "it joins as a new one", func() error {
+			left, err := e2e.Members(at)
+			if err == nil && (len(left) != 2 || left[c.Addr(1)].ID == members[c.Addr(1)].ID) {
+				err = fmt.Errorf("%v", left)
+			}
+			return err
+		})
 	})
 }
 

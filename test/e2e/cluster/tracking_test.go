@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -38,51 +39,56 @@ func ledBy(t *testing.T, c *harness.Cluster, node int) (key string) {
 // stops leading a shard, because the node can no longer report changes.
 func TestTrackingEndsWithLeadership(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartCluster(t)
-	e2e.Shards(t, c) // Leadership is now stable.
-	key := ledBy(t, c, 0)
-	conn, err := wire.Dial(context.Background(), c.Addr(0), e2e.Timeout)
-	e2e.Must(t, err)
-	defer conn.Close()
-	for _, line := range [][]string{{"HELLO", "3"}, {"CLIENT", "TRACKING", "ON"}, {"SET", key, "v"}, {"GET", key}} {
-		e2e.Do(t, conn, line...)
-	}
-	e2e.Must(t, c.Kill(1))
-	e2e.Must(t, c.Kill(2))
-	r, err := conn.Receive()
-	if want := ">2\r\n$10\r\ninvalidate\r\n_\r\n"; err != nil || string(r.Raw) != want {
-		t.Errorf("%q %v, want %q", r.Raw, err, want)
-	}
-	e2e.Eventually(t, "nothing is served", func() error {
-		if r, err := e2e.Ask(c.Addr(0), "GET", key); err == nil || !strings.HasPrefix(string(r.Str), "CLUSTERDOWN") {
-			return fmt.Errorf("GET without a quorum: %s %v", r.Raw, err)
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartCluster(t)
+		e2e.Shards(t, c) // Leadership is now stable.
+		key := ledBy(t, c, 0)
+		conn, err := wire.Dial(context.Background(), c.Addr(0), e2e.Timeout)
+		e2e.Must(t, err)
+		defer conn.Close()
+		for _, line := range [][]string{{"HELLO", "3"}, {"CLIENT", "TRACKING", "ON"}, {"SET", key, "v"}, {"GET", key}} {
+			e2e.Do(t, conn, line...)
 		}
-		return nil
+		e2e.Must(t, c.Kill(1))
+		e2e.Must(t, c.Kill(2))
+		r, err := conn.Receive()
+		if want := ">2\r\n$10\r\ninvalidate\r\n_\r\n"; err != nil || string(r.Raw) != want {
+			t.Errorf("%q %v, want %q", r.Raw, err, want)
+		}
+		e2e.Eventually(t, "nothing is served", func() error {
+			if r, err := e2e.Ask(c.Addr(0), "GET", key); err == nil || !strings.HasPrefix(string(r.Str), "CLUSTERDOWN") {
+				return fmt.Errorf("GET without a quorum: %s %v", r.Raw, err)
+			}
+			return nil
+		})
 	})
 }
 
 // A write across shards that changes nothing must not silently end the tracking of a key.
 func TestNoLoopAcrossShards(t *testing.T) {
-	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 1})
-	e2e.Must(t, c.Divide(t.Context(), 4))
-	for _, key := range []string{"a", "b"} { // one of the two is in the coordinating shard
-		reader, writer := e2e.DialNode(t, c, 0), e2e.DialNode(t, c, 0)
-		e2e.Do(t, reader, "HELLO", "3")
-		e2e.Do(t, reader, "CLIENT", "TRACKING", "ON", "NOLOOP")
-		e2e.Do(t, reader, "GET", key)
-		reader.Send("DEL", "a", "b")
-		e2e.Must(t, reader.Flush())
-		var received string
-		receiveUntil := func(text string) {
-			for !strings.Contains(received, text) {
-				r, err := reader.Receive()
-				e2e.Must(t, err)
-				received += string(r.Raw)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 1})
+		e2e.Must(t, c.Divide(t.Context(), 4))
+		for _, key := range []string{"a", "b"} { // one of the two is in the coordinating shard
+			reader, writer := e2e.DialNode(t, c, 0), e2e.DialNode(t, c, 0)
+			e2e.Do(t, reader, "HELLO", "3")
+			e2e.Do(t, reader, "CLIENT", "TRACKING", "ON", "NOLOOP")
+			e2e.Do(t, reader, "GET", key)
+			reader.Send("DEL", "a", "b")
+			e2e.Must(t, reader.Flush())
+			var received string
+			receiveUntil := func(text string) {
+				for !strings.Contains(received, text) {
+					r, err := reader.Receive()
+					e2e.Must(t, err)
+					received += string(r.Raw)
+				}
 			}
+			receiveUntil(":0\r\n")
+			e2e.Do(t, writer, "SET", key, "1")
+			receiveUntil("invalidate\r\n*1\r\n$1\r\n" + key)
+			e2e.Do(t, writer, "DEL", key)
 		}
-		receiveUntil(":0\r\n")
-		e2e.Do(t, writer, "SET", key, "1")
-		receiveUntil("invalidate\r\n*1\r\n$1\r\n" + key)
-		e2e.Do(t, writer, "DEL", key)
-	}
+	})
 }

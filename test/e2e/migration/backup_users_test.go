@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // usersOf returns the users of a server in ACL file format.
@@ -176,103 +177,107 @@ func TestBackupUsers(t *testing.T) {
 // tool's own user.
 func TestRestoreUsersOverOthers(t *testing.T) {
 	t.Parallel()
-	source := e2e.StartStandalone(t).Addr(0)
-	e2e.Text(t, source, "SET", "k", "v")
-	// The user op has more permissions on the target.
-	e2e.Text(t, source, "ACL", "SETUSER", "op", "on", ">pw", "+ping")
-	manyUsers(t, source)
-	if _, err := e2e.AskAs(t, source, []string{"key"}, "ACL", "SETUSER", "default", "off"); err != nil {
-		t.Fatal(err)
-	}
-	path := filepath.Join(t.TempDir(), "b")
-	e2e.MustRun(t, []string{"backup", "--from", source, "--to", path, "--users", "--user", "keeper", "-a", "pw"}, "users: 7\n")
-	b, err := os.ReadFile(filepath.Join(path, "users.acl"))
-	e2e.Must(t, err)
-
-	c := startGroups(t, 1)
-	addr := c.Addr(1)
-	e2e.Eventually(t, "a key", func() error { _, err := e2e.Ask(c.Addr(0), "SET", "old", "v"); return err })
-	e2e.Text(t, addr, "ACL", "SETUSER", "zoe", "on", "nopass", "+ping")
-	e2e.Text(t, addr, "ACL", "SETUSER", "alice", "on", "nopass", "~mine*")
-	e2e.Text(t, addr, "ACL", "SETUSER", "reader", "on", ">pw", "~*", "+@all", "-acl", "+acl|list")
-	e2e.Text(t, addr, "ACL", "SETUSER", "op", "on", ">pw", "~*", "&*", "+@all")
-	before := usersOf(t, addr)
-	op := []string{"restore", "--from", path, "--to", addr, "--user", "op", "-a", "pw", "--users", "--flush"}
-	e2e.MustFail(t, "alice, op; use --replace to overwrite them", op...)
-	e2e.MustFail(t, "NOPERM", "restore", "--from", path, "--to", addr, "--user", "reader", "-a", "pw", "--users", "--flush", "--replace")
-	if got := usersOf(t, addr); got != before || e2e.Text(t, c.Addr(0), "GET", "old") != "v" {
-		t.Errorf("a restore that was refused has left\n%s\nof\n%s", got, before)
-	}
-	e2e.MustRun(t, append(op, "--replace", "--verify"), "all data is there: yes", "users: 7, of which 7 were restored and 0 already existed\n")
-	refuses(t, "NOPERM", addr, []string{"op", "pw"}, "ACL", "LIST")
-	refuses(t, "NOAUTH", addr, nil, "PING")
-	refuses(t, "WRONGPASS", addr, []string{"key"}, "PING")
-	if _, err := e2e.AskAs(t, addr, []string{"alice", "second"}, "ACL", "WHOAMI"); err != nil {
-		t.Error(err)
-	}
-	var kept []string // existing users that are not in the backup
-	for line := range strings.Lines(before) {
-		if name := strings.Fields(line)[1]; name == "zoe" || name == "reader" {
-			kept = append(kept, line)
+	simulation.Run(t, func(t *testing.T) {
+		source := e2e.StartStandalone(t).Addr(0)
+		e2e.Text(t, source, "SET", "k", "v")
+		// The user op has more permissions on the target.
+		e2e.Text(t, source, "ACL", "SETUSER", "op", "on", ">pw", "+ping")
+		manyUsers(t, source)
+		if _, err := e2e.AskAs(t, source, []string{"key"}, "ACL", "SETUSER", "default", "off"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	got := usersOf(t, addr, "keeper", "pw")
-	all := append(slices.Collect(strings.Lines(string(b))), kept...)
-	slices.Sort(all)
-	if len(kept) != 2 || got != strings.Join(all, "") {
-		t.Errorf("restored\n%s\nwant\n%s", got, strings.Join(all, ""))
-	}
+		path := filepath.Join(t.TempDir(), "b")
+		e2e.MustRun(t, []string{"backup", "--from", source, "--to", path, "--users", "--user", "keeper", "-a", "pw"}, "users: 7\n")
+		b, err := os.ReadFile(filepath.Join(path, "users.acl"))
+		e2e.Must(t, err)
+
+		c := startGroups(t, 1)
+		addr := c.Addr(1)
+		e2e.Eventually(t, "a key", func() error { _, err := e2e.Ask(c.Addr(0), "SET", "old", "v"); return err })
+		e2e.Text(t, addr, "ACL", "SETUSER", "zoe", "on", "nopass", "+ping")
+		e2e.Text(t, addr, "ACL", "SETUSER", "alice", "on", "nopass", "~mine*")
+		e2e.Text(t, addr, "ACL", "SETUSER", "reader", "on", ">pw", "~*", "+@all", "-acl", "+acl|list")
+		e2e.Text(t, addr, "ACL", "SETUSER", "op", "on", ">pw", "~*", "&*", "+@all")
+		before := usersOf(t, addr)
+		op := []string{"restore", "--from", path, "--to", addr, "--user", "op", "-a", "pw", "--users", "--flush"}
+		e2e.MustFail(t, "alice, op; use --replace to overwrite them", op...)
+		e2e.MustFail(t, "NOPERM", "restore", "--from", path, "--to", addr, "--user", "reader", "-a", "pw", "--users", "--flush", "--replace")
+		if got := usersOf(t, addr); got != before || e2e.Text(t, c.Addr(0), "GET", "old") != "v" {
+			t.Errorf("a restore that was refused has left\n%s\nof\n%s", got, before)
+		}
+		e2e.MustRun(t, append(op, "--replace", "--verify"), "all data is there: yes", "users: 7, of which 7 were restored and 0 already existed\n")
+		refuses(t, "NOPERM", addr, []string{"op", "pw"}, "ACL", "LIST")
+		refuses(t, "NOAUTH", addr, nil, "PING")
+		refuses(t, "WRONGPASS", addr, []string{"key"}, "PING")
+		if _, err := e2e.AskAs(t, addr, []string{"alice", "second"}, "ACL", "WHOAMI"); err != nil {
+			t.Error(err)
+		}
+		var kept []string // existing users that are not in the backup
+		for line := range strings.Lines(before) {
+			if name := strings.Fields(line)[1]; name == "zoe" || name == "reader" {
+				kept = append(kept, line)
+			}
+		}
+		got := usersOf(t, addr, "keeper", "pw")
+		all := append(slices.Collect(strings.Lines(string(b))), kept...)
+		slices.Sort(all)
+		if len(kept) != 2 || got != strings.Join(all, "") {
+			t.Errorf("restored\n%s\nwant\n%s", got, strings.Join(all, ""))
+		}
+	})
 }
 
 // TestRestoreUsersOverFailure kills the node through which users are being restored. The restore
 // finishes through another node, and does not mistake restored users for existing ones.
 func TestRestoreUsersOverFailure(t *testing.T) {
 	t.Parallel()
-	source := e2e.StartStandalone(t).Addr(0)
-	n := 60
-	commands := make([][]string, n)
-	for i := range commands {
-		name := fmt.Sprintf("user%04d", i)
-		commands[i] = []string{"ACL", "SETUSER", name, "on", ">" + name, "~" + name + "*", "+@read"}
-	}
-	fillWith(t, source, commands)
-	want := usersOf(t, source)
-	path := filepath.Join(t.TempDir(), "b")
-	e2e.MustRun(t, []string{"backup", "--from", source, "--to", path, "--users"}, fmt.Sprintf("users: %d\n", n+1))
+	simulation.Run(t, func(t *testing.T) {
+		source := e2e.StartStandalone(t).Addr(0)
+		n := 60
+		commands := make([][]string, n)
+		for i := range commands {
+			name := fmt.Sprintf("user%04d", i)
+			commands[i] = []string{"ACL", "SETUSER", name, "on", ">" + name, "~" + name + "*", "+@read"}
+		}
+		fillWith(t, source, commands)
+		want := usersOf(t, source)
+		path := filepath.Join(t.TempDir(), "b")
+		e2e.MustRun(t, []string{"backup", "--from", source, "--to", path, "--users"}, fmt.Sprintf("users: %d\n", n+1))
 
-	c := e2e.StartCluster(t)
-	e2e.Shards(t, c)
-	count := func() int {
-		r, err := e2e.Ask(c.Addr(1), "ACL", "USERS")
-		e2e.Must(t, err)
-		return len(r.Elems)
-	}
-	var out string
-	restored := make(chan error, 1)
-	// Ends with the restore, which is waited for below.
-	go func() {
-		var err error
-		out, err = e2e.RunQuorate("restore", "--from", path, "--to", c.Addr(0), "--users")
-		restored <- err
-	}()
-	e2e.Eventually(t, "users come", func() error {
-		if count() < 10 {
-			return errors.New("not yet")
+		c := e2e.StartCluster(t)
+		e2e.Shards(t, c)
+		count := func() int {
+			r, err := e2e.Ask(c.Addr(1), "ACL", "USERS")
+			e2e.Must(t, err)
+			return len(r.Elems)
 		}
-		return nil
-	})
-	e2e.Must(t, c.Kill(0))
-	if count() > n {
-		flaky.Errorf(t, "the restore was over before the node could be killed")
-	}
-	if err := <-restored; err != nil || !strings.Contains(out, fmt.Sprintf("users: %d, of which %d were restored and 1 already existed\n", n+1, n)) {
-		t.Errorf("%v\n%s", err, out)
-	}
-	e2e.Eventually(t, "another node has all users", func() error {
-		if got := usersOf(t, c.Addr(2)); got != want {
-			return fmt.Errorf("%d users", strings.Count(got, "\n"))
+		var out string
+		restored := make(chan error, 1)
+		// Ends with the restore, which is waited for below.
+		go func() {
+			var err error
+			out, err = e2e.RunQuorate("restore", "--from", path, "--to", c.Addr(0), "--users")
+			restored <- err
+		}()
+		e2e.Eventually(t, "users come", func() error {
+			if count() < 10 {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		e2e.Must(t, c.Kill(0))
+		if count() > n {
+			flaky.Errorf(t, "the restore was over before the node could be killed")
 		}
-		return nil
+		if err := <-restored; err != nil || !strings.Contains(out, fmt.Sprintf("users: %d, of which %d were restored and 1 already existed\n", n+1, n)) {
+			t.Errorf("%v\n%s", err, out)
+		}
+		e2e.Eventually(t, "another node has all users", func() error {
+			if got := usersOf(t, c.Addr(2)); got != want {
+				return fmt.Errorf("%d users", strings.Count(got, "\n"))
+			}
+			return nil
+		})
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -111,25 +112,27 @@ func TestRuleBetweenShardsSynchronizesRedisAgain(t *testing.T) {
 // The order matters if clients add samples during the restore.
 func TestRestoreSendsDestinationsFirst(t *testing.T) {
 	t.Parallel()
-	const pairs = 20
-	c := e2e.StartStandalone(t, "--quorate-replica-modules", "timeseries", "--notify-keyspace-events", "Eg")
-	e2e.Must(t, c.Divide(t.Context(), 4))
-	source, _ := e2e.StartNode(t)
-	for i := range pairs {
-		s, d := fmt.Sprint("s", i), fmt.Sprint("d", i)
-		mustSucceed(t, source, "TS.CREATE "+s, "TS.CREATE "+d, "TS.CREATERULE "+s+" "+d+" AGGREGATION sum 10")
-	}
-	events := e2e.DialNode(t, c, 0)
-	e2e.Do(t, events, "SUBSCRIBE", "__keyevent@0__:restore")
-	requestFullSync(t, e2e.DialNode(t, c, 0))
-	awaitReplyWith(t, c.Addr(0), "INFO replication", "state=online")
-	e2e.MustRun(t, []string{"restore", "--from", backUp(t, source), "--to", c.Addr(0)})
-	for _, want := range strings.Repeat("d", pairs) + strings.Repeat("s", pairs) {
-		event, err := events.Receive()
-		e2e.Must(t, err)
-		if key := event.Elems[2].Str; rune(key[0]) != want {
-			t.Fatalf("%s was restored too early", key)
+	simulation.Run(t, func(t *testing.T) {
+		const pairs = 20
+		c := e2e.StartStandalone(t, "--quorate-replica-modules", "timeseries", "--notify-keyspace-events", "Eg")
+		e2e.Must(t, c.Divide(t.Context(), 4))
+		source, _ := e2e.StartNode(t)
+		for i := range pairs {
+			s, d := fmt.Sprint("s", i), fmt.Sprint("d", i)
+			mustSucceed(t, source, "TS.CREATE "+s, "TS.CREATE "+d, "TS.CREATERULE "+s+" "+d+" AGGREGATION sum 10")
 		}
-	}
-	expectLogged(t, c.Node(0), "between shards, which Redis cannot apply", 1)
+		events := e2e.DialNode(t, c, 0)
+		e2e.Do(t, events, "SUBSCRIBE", "__keyevent@0__:restore")
+		requestFullSync(t, e2e.DialNode(t, c, 0))
+		awaitReplyWith(t, c.Addr(0), "INFO replication", "state=online")
+		e2e.MustRun(t, []string{"restore", "--from", backUp(t, source), "--to", c.Addr(0)})
+		for _, want := range strings.Repeat("d", pairs) + strings.Repeat("s", pairs) {
+			event, err := events.Receive()
+			e2e.Must(t, err)
+			if key := event.Elems[2].Str; rune(key[0]) != want {
+				t.Fatalf("%s was restored too early", key)
+			}
+		}
+		expectLogged(t, c.Node(0), "between shards, which Redis cannot apply", 1)
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/tool/backup"
 )
 
@@ -48,18 +49,20 @@ func wantWarning(t *testing.T, r *backup.Restored, want string) {
 
 func TestRestoreCountsWhatExists(t *testing.T) {
 	t.Parallel()
-	addr := e2e.StartStandalone(t, "--maxmemory-policy", "volatile-lru").Addr(0)
-	e2e.Pipelined(t, addr, 600, func(i int) []string { return wordsf("SETEX %d 9999 %010000d", i, i) })
-	path := backUp(t, addr)
-	runLines(t, addr, "CONFIG SET maxmemory 3mb", "ACL SETUSER least on >pw ~* +restore +cluster|slots +flushall +function|flush")
-	// Without EXISTS, the tool counts with writes. The room for them can cost keys that it has just counted.
-	for user, excess := range map[string]int64{"commands": 0, "least": 10} {
-		r := restoreByCommands(t, path, addr, func(o *backup.RestoreOptions) { o.To.User = user })
-		if n := int64(keysOf(addr)); r.Existing < n || r.Existing > n+excess || r.Missing != 600-r.Existing {
-			t.Errorf("%s: %d keys exist, but the result is %+v", user, n, r)
+	simulation.Run(t, func(t *testing.T) {
+		addr := e2e.StartStandalone(t, "--maxmemory-policy", "volatile-lru").Addr(0)
+		e2e.Pipelined(t, addr, 600, func(i int) []string { return wordsf("SETEX %d 9999 %010000d", i, i) })
+		path := backUp(t, addr)
+		runLines(t, addr, "CONFIG SET maxmemory 3mb", "ACL SETUSER least on >pw ~* +restore +cluster|slots +flushall +function|flush")
+		// Without EXISTS, the tool counts with writes. The room for them can cost keys that it has just counted.
+		for user, excess := range map[string]int64{"commands": 0, "least": 10} {
+			r := restoreByCommands(t, path, addr, func(o *backup.RestoreOptions) { o.To.User = user })
+			if n := int64(keysOf(addr)); r.Existing < n || r.Existing > n+excess || r.Missing != 600-r.Existing {
+				t.Errorf("%s: %d keys exist, but the result is %+v", user, n, r)
+			}
+			wantWarning(t, r, "keys are missing")
 		}
-		wantWarning(t, r, "keys are missing")
-	}
+	})
 }
 
 // TestRestoreStreamsInPieces has streams whose pending entries were trimmed or deleted.
@@ -149,17 +152,19 @@ func TestRestoreListsUnmovableKeys(t *testing.T) {
 
 func TestRestoreIntoActiveActive(t *testing.T) {
 	t.Parallel()
-	addr := e2e.StartStandalone(t, wordsf("--quorate-region-secret a-secret-for-this-test --quorate-region eu")...).Addr(0)
-	e2e.AwaitText(t, addr, "TS.ADD", "temp:hall", "1", "1")
-	e2e.Eventually(t, "the region is founded", func() error {
-		return e2e.ErrorOf(e2e.Ask(addr, "REGIONS", "HOME", "temp:*", "eu"))
+	simulation.Run(t, func(t *testing.T) {
+		addr := e2e.StartStandalone(t, wordsf("--quorate-region-secret a-secret-for-this-test --quorate-region eu")...).Addr(0)
+		e2e.AwaitText(t, addr, "TS.ADD", "temp:hall", "1", "1")
+		e2e.Eventually(t, "the region is founded", func() error {
+			return e2e.ErrorOf(e2e.Ask(addr, "REGIONS", "HOME", "temp:*", "eu"))
+		})
+		runLines(t, addr, "TS.ADD other 1 1", "REGIONS HOME * ALL")
+		restore := wordsf("restore --from %s --to %s --flush --verify", backUp(t, addr), addr)
+		for range 2 { // The refused key exists only in the first round.
+			e2e.MustFail(t, `without a primary region: 1 ("other")`, restore...)
+			e2e.MustRun(t, append(restore, "--skip-unsupported"), "restored 1 of 2")
+		}
 	})
-	runLines(t, addr, "TS.ADD other 1 1", "REGIONS HOME * ALL")
-	restore := wordsf("restore --from %s --to %s --flush --verify", backUp(t, addr), addr)
-	for range 2 { // The refused key exists only in the first round.
-		e2e.MustFail(t, `without a primary region: 1 ("other")`, restore...)
-		e2e.MustRun(t, append(restore, "--skip-unsupported"), "restored 1 of 2")
-	}
 }
 
 // TestRestoreCountsRecordingCapture has a capture that must stay, because it has a consumer group.

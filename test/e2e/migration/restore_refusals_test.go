@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // mustRefuse checks that a restore fails with the given text, and leaves the server as it was.
@@ -123,46 +124,48 @@ func TestRestoreThatFitsIsAccepted(t *testing.T) {
 // TestRestoreInSecondaryRegion checks that a restore there either works or changes nothing.
 func TestRestoreInSecondaryRegion(t *testing.T) {
 	t.Parallel()
-	region := func(args ...string) string {
-		return e2e.StartStandalone(t, append([]string{"--quorate-region-secret", "a-secret-for-this-test", "--quorate-region"}, args...)...).Addr(0)
-	}
-	eu := region("eu")
-	e2e.AwaitText(t, eu, "HSET", "bike", "name", "red")
-	plain := backUp(t, eu)
-	runLines(t, eu, "CHANGES CREATE feed")
-	captured := backUp(t, eu)
-	runLines(t, eu, "CHANGES DROP feed", "FT.CREATE bikes SCHEMA name TEXT", "FT.ALIASADD all bikes")
-	indexed := backUp(t, eu)
-	runLines(t, eu, "SET later 1")
-	us := region("us", "--quorate-region-of", eu)
-	e2e.Eventually(t, "the secondary region has the data", func() error {
-		if r, err := e2e.Ask(us, "GET", "later"); err != nil || string(r.Str) != "1" {
-			return fmt.Errorf("GET replies %v, %v", r, err)
+	simulation.Run(t, func(t *testing.T) {
+		region := func(args ...string) string {
+			return e2e.StartStandalone(t, append([]string{"--quorate-region-secret", "a-secret-for-this-test", "--quorate-region"}, args...)...).Addr(0)
 		}
-		return nil
-	})
-	e2e.AwaitText(t, us, "FT.INFO", "all")
-	for _, addr := range []string{eu, us} {
-		runLines(t, addr, "ACL SETUSER limited on >pw ~* +@all -ft.dropindex")
-	}
-	limited := []string{"--from", indexed, "--flush", "--user", "limited", "-a", "pw"}
-	for _, args := range [][]string{{"--from", indexed, "--flush"}, {"--from", captured, "--flush"}, limited} {
-		mustRefuse(t, us, "restore in the primary region", args...)
-	}
-	e2e.MustRun(t, []string{"restore", "--to", us, "--from", indexed, "--replace"}, "search indexes: 1")
-	e2e.MustRun(t, slices.Concat([]string{"restore", "--to", eu}, limited), "search indexes: 1")
-	if list := string(e2e.Reply(t, eu, "FT._LIST").Raw); !strings.Contains(list, "bikes") || strings.Contains(list, "quorate-restore") {
-		t.Errorf("the primary region has the indexes %s", list)
-	}
-	runLines(t, eu, "REGIONS HOME us:* us")
-	e2e.Eventually(t, "the region writes some keys", func() error {
-		if r, err := e2e.Ask(us, "FT.DROPINDEX", "none"); !strings.Contains(fmt.Sprint(r, err), "another region manages") {
-			return fmt.Errorf("FT.DROPINDEX replies %v, %v", r, err)
+		eu := region("eu")
+		e2e.AwaitText(t, eu, "HSET", "bike", "name", "red")
+		plain := backUp(t, eu)
+		runLines(t, eu, "CHANGES CREATE feed")
+		captured := backUp(t, eu)
+		runLines(t, eu, "CHANGES DROP feed", "FT.CREATE bikes SCHEMA name TEXT", "FT.ALIASADD all bikes")
+		indexed := backUp(t, eu)
+		runLines(t, eu, "SET later 1")
+		us := region("us", "--quorate-region-of", eu)
+		e2e.Eventually(t, "the secondary region has the data", func() error {
+			if r, err := e2e.Ask(us, "GET", "later"); err != nil || string(r.Str) != "1" {
+				return fmt.Errorf("GET replies %v, %v", r, err)
+			}
+			return nil
+		})
+		e2e.AwaitText(t, us, "FT.INFO", "all")
+		for _, addr := range []string{eu, us} {
+			runLines(t, addr, "ACL SETUSER limited on >pw ~* +@all -ft.dropindex")
 		}
-		return nil
+		limited := []string{"--from", indexed, "--flush", "--user", "limited", "-a", "pw"}
+		for _, args := range [][]string{{"--from", indexed, "--flush"}, {"--from", captured, "--flush"}, limited} {
+			mustRefuse(t, us, "restore in the primary region", args...)
+		}
+		e2e.MustRun(t, []string{"restore", "--to", us, "--from", indexed, "--replace"}, "search indexes: 1")
+		e2e.MustRun(t, slices.Concat([]string{"restore", "--to", eu}, limited), "search indexes: 1")
+		if list := string(e2e.Reply(t, eu, "FT._LIST").Raw); !strings.Contains(list, "bikes") || strings.Contains(list, "quorate-restore") {
+			t.Errorf("the primary region has the indexes %s", list)
+		}
+		runLines(t, eu, "REGIONS HOME us:* us")
+		e2e.Eventually(t, "the region writes some keys", func() error {
+			if r, err := e2e.Ask(us, "FT.DROPINDEX", "none"); !strings.Contains(fmt.Sprint(r, err), "another region manages") {
+				return fmt.Errorf("FT.DROPINDEX replies %v, %v", r, err)
+			}
+			return nil
+		})
+		mustRefuse(t, us, "restore in the primary region", "--from", indexed, "--flush")
+		e2e.MustRun(t, []string{"restore", "--to", us, "--from", plain, "--flush"})
 	})
-	mustRefuse(t, us, "restore in the primary region", "--from", indexed, "--flush")
-	e2e.MustRun(t, []string{"restore", "--to", us, "--from", plain, "--flush"})
 }
 
 // TestRestoreNeverTruncatesLargeKey has a key that the server would evict between two pieces.

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 	"github.com/quorate/quorate/tool/backup"
 )
@@ -312,56 +313,58 @@ func TestRestoreOverFailure(t *testing.T) {
 // end, the value has each element exactly once, and the temporary key is gone.
 func TestRestoreLargeOverFailure(t *testing.T) {
 	t.Parallel()
-	source := e2e.StartStandalone(t, "--appendfsync", "no")
-	var commands [][]string
-	for i := range 1500 {
-		n := strconv.Itoa(i)
-		chunk := n + strings.Repeat("x", 8000)
-		commands = append(commands, []string{"RPUSH", "{a}list", chunk, n}, []string{"XADD", "{a}stream", n + "-1", "f", chunk},
-			[]string{"APPEND", "{a}string", chunk})
-	}
-	fillWith(t, source.Addr(0), commands)
-	path := filepath.Join(t.TempDir(), "b")
-	e2e.MustRun(t, []string{"backup", "--from", source.Addr(0), "--to", path})
-	e2e.Must(t, source.Stop())
+	simulation.Run(t, func(t *testing.T) {
+		source := e2e.StartStandalone(t, "--appendfsync", "no")
+		var commands [][]string
+		for i := range 1500 {
+			n := strconv.Itoa(i)
+			chunk := n + strings.Repeat("x", 8000)
+			commands = append(commands, []string{"RPUSH", "{a}list", chunk, n}, []string{"XADD", "{a}stream", n + "-1", "f", chunk},
+				[]string{"APPEND", "{a}string", chunk})
+		}
+		fillWith(t, source.Addr(0), commands)
+		path := filepath.Join(t.TempDir(), "b")
+		e2e.MustRun(t, []string{"backup", "--from", source.Addr(0), "--to", path})
+		e2e.Must(t, source.Stop())
 
-	c := e2e.StartCluster(t)
-	var victim e2e.Shard
-	for _, h := range e2e.Shards(t, c) {
-		if h.Holds("{a}list") {
-			victim = h
+		c := e2e.StartCluster(t)
+		var victim e2e.Shard
+		for _, h := range e2e.Shards(t, c) {
+			if h.Holds("{a}list") {
+				victim = h
+			}
 		}
-	}
-	other := c.Addr((victim.Node + 1) % c.Len())
-	var done *backup.Restored
-	restored := make(chan error, 1)
-	// Ends with the restore, which is waited for below.
-	go func() {
-		var err error
-		done, err = backup.Restore(context.Background(), backup.RestoreOptions{From: path, DB: -1, Progress: io.Discard, LargeFrom: 10000,
-			To: backup.Access{Addr: other, Timeout: e2e.ReplyTimeout}})
-		restored <- err
-	}()
-	e2e.Eventually(t, "pieces come", func() error {
-		if keysOf(c.Addr(victim.Node)) < 1 {
-			return errors.New("not yet")
+		other := c.Addr((victim.Node + 1) % c.Len())
+		var done *backup.Restored
+		restored := make(chan error, 1)
+		// Ends with the restore, which is waited for below.
+		go func() {
+			var err error
+			done, err = backup.Restore(context.Background(), backup.RestoreOptions{From: path, DB: -1, Progress: io.Discard, LargeFrom: 10000,
+				To: backup.Access{Addr: other, Timeout: e2e.ReplyTimeout}})
+			restored <- err
+		}()
+		e2e.Eventually(t, "pieces come", func() error {
+			if keysOf(c.Addr(victim.Node)) < 1 {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		e2e.Must(t, c.Kill(victim.Node))
+		if err := <-restored; err != nil || done.Pieces != 3 || done.Busy != 0 {
+			t.Fatalf("%v: %+v", err, done)
 		}
-		return nil
-	})
-	e2e.Must(t, c.Kill(victim.Node))
-	if err := <-restored; err != nil || done.Pieces != 3 || done.Busy != 0 {
-		t.Fatalf("%v: %+v", err, done)
-	}
-	e2e.Must(t, c.Restart(victim.Node))
-	ctx, cancel := context.WithTimeout(t.Context(), e2e.Timeout)
-	defer cancel()
-	e2e.Must(t, c.WaitReady(ctx))
-	e2e.Eventually(t, "everything is there and nothing else", func() error {
-		out, err := e2e.RunQuorate("verify", "--from", path, "--against", other)
-		if err == nil && !strings.Contains(out, "extra: 0\n") {
-			err = errors.New(out)
-		}
-		return err
+		e2e.Must(t, c.Restart(victim.Node))
+		ctx, cancel := context.WithTimeout(t.Context(), e2e.Timeout)
+		defer cancel()
+		e2e.Must(t, c.WaitReady(ctx))
+		e2e.Eventually(t, "everything is there and nothing else", func() error {
+			out, err := e2e.RunQuorate("verify", "--from", path, "--against", other)
+			if err == nil && !strings.Contains(out, "extra: 0\n") {
+				err = errors.New(out)
+			}
+			return err
+		})
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // TestNumberOfDatabasesChanges restarts a server with more or fewer databases. Log entries keep
@@ -62,45 +63,47 @@ func TestNumberOfDatabasesChanges(t *testing.T) {
 // effect of a command on all replicas.
 func TestNodesWithOtherNumbersOfDatabases(t *testing.T) {
 	t.Parallel()
-	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true})
-	for i, databases := range []string{"1", "16", "4"} {
-		e2e.Must(t, c.Terminate(i))
-		c.Node(i).SetArgs("--databases", databases)
-		e2e.Must(t, c.Restart(i))
-		e2e.Must(t, c.WaitReady(t.Context()))
-	}
-	conn := e2e.Dial(t, c.Addr(1), e2e.ReplyTimeout)
-	for _, line := range []string{"SELECT 12", "SET k v", "SET l v EX 1000", "SELECT 0", "SET m v"} {
-		e2e.Do(t, conn, strings.Fields(line)...)
-	}
-	// Check through the node that can select the database, whether or not it leads.
-	check := func() {
-		t.Helper()
-		e2e.Eventually(t, "keys in database 12", func() error {
-			conn := e2e.Dial(t, c.Addr(1), e2e.ReplyTimeout)
-			for _, step := range [][2]string{{"select 12", "+OK\r\n"}, {"get k", "$1\r\nv\r\n"}, {"get l", "$1\r\nv\r\n"}} {
-				if r, err := conn.Do(strings.Fields(step[0])...); string(r.Raw) != step[1] {
-					return fmt.Errorf("%s: %q, %w, not %q", step[0], r.Raw, err, step[1])
+	simulation.Run(t, func(t *testing.T) {
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true})
+		for i, databases := range []string{"1", "16", "4"} {
+			e2e.Must(t, c.Terminate(i))
+			c.Node(i).SetArgs("--databases", databases)
+			e2e.Must(t, c.Restart(i))
+			e2e.Must(t, c.WaitReady(t.Context()))
+		}
+		conn := e2e.Dial(t, c.Addr(1), e2e.ReplyTimeout)
+		for _, line := range []string{"SELECT 12", "SET k v", "SET l v EX 1000", "SELECT 0", "SET m v"} {
+			e2e.Do(t, conn, strings.Fields(line)...)
+		}
+		// Check through the node that can select the database, whether or not it leads.
+		check := func() {
+			t.Helper()
+			e2e.Eventually(t, "keys in database 12", func() error {
+				conn := e2e.Dial(t, c.Addr(1), e2e.ReplyTimeout)
+				for _, step := range [][2]string{{"select 12", "+OK\r\n"}, {"get k", "$1\r\nv\r\n"}, {"get l", "$1\r\nv\r\n"}} {
+					if r, err := conn.Do(strings.Fields(step[0])...); string(r.Raw) != step[1] {
+						return fmt.Errorf("%s: %q, %w, not %q", step[0], r.Raw, err, step[1])
+					}
 				}
+				return nil
+			})
+		}
+		for i := range c.Len() { // Each restart moves the leadership.
+			e2e.Must(t, c.Kill(i))
+			e2e.Eventually(t, "the others serve", func() error { _, err := e2e.Ask(c.Addr((i+1)%c.Len()), "SET", "x", "1"); return err })
+			// The result depends on which node leads.
+			_, _ = e2e.Ask(c.Addr((i+1)%c.Len()), "MOVE", "x", "12")
+			if i != 1 {
+				check()
 			}
-			return nil
-		})
-	}
-	for i := range c.Len() { // Each restart moves the leadership.
-		e2e.Must(t, c.Kill(i))
-		e2e.Eventually(t, "the others serve", func() error { _, err := e2e.Ask(c.Addr((i+1)%c.Len()), "SET", "x", "1"); return err })
-		// The result depends on which node leads.
-		_, _ = e2e.Ask(c.Addr((i+1)%c.Len()), "MOVE", "x", "12")
-		if i != 1 {
-			check()
+			e2e.Must(t, c.Restart(i))
+			e2e.Must(t, c.WaitReady(t.Context()))
 		}
-		e2e.Must(t, c.Restart(i))
-		e2e.Must(t, c.WaitReady(t.Context()))
-	}
-	for i := range c.Len() {
-		if !c.Node(i).Running() {
-			t.Errorf("node %d has stopped:\n%s", i, c.Node(i).LogTail(20))
+		for i := range c.Len() {
+			if !c.Node(i).Running() {
+				t.Errorf("node %d has stopped:\n%s", i, c.Node(i).LogTail(20))
+			}
 		}
-	}
-	check()
+		check()
+	})
 }

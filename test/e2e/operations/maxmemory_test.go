@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/seeds"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -176,62 +177,64 @@ func TestShrinkMaxmemory(t *testing.T) {
 // under a heavy mixed load.
 func TestEvictionKeepsReplicasEqual(t *testing.T) {
 	t.Parallel()
-	const limit = 3 * 1500000 // per node with three shards, which use 3 MiB when empty
-	c := e2e.StartCluster(t, "--appendfsync", "no", "--maxmemory-policy", "allkeys-lru", "--maxmemory", fmt.Sprint(limit))
-	seed := seeds.New(t)
-	r := rand.New(rand.NewPCG(seed, 1))
-	all := e2e.Shards(t, c)
-	conns := make([]*wire.Conn, len(all))
-	for i := range all {
-		conns[i] = connect(t, c.Addr(all[i].Node))
-	}
-	for batch := range e2e.Scaled(150, 90) {
-		h := all[batch%len(all)]
-		var commands [][]string
-		for i := range 80 {
-			kind := r.IntN(6)
-			key := h.Key(fmt.Sprint("k", min(kind, 4)), r.IntN(3000))
-			value := strings.Repeat("v", r.IntN(1000))
-			commands = append(commands, [][]string{{"HSET", key, fmt.Sprint(i), value}, {"ZADD", key, fmt.Sprint(i), value},
-				{"SADD", key, value}, {"RPUSH", key, value}, {"SET", key, value}, {"GET", key}}[kind])
+	simulation.Run(t, func(t *testing.T) {
+		const limit = 3 * 1500000 // per node with three shards, which use 3 MiB when empty
+		c := e2e.StartCluster(t, "--appendfsync", "no", "--maxmemory-policy", "allkeys-lru", "--maxmemory", fmt.Sprint(limit))
+		seed := seeds.New(t)
+		r := rand.New(rand.NewPCG(seed, 1))
+		all := e2e.Shards(t, c)
+		conns := make([]*wire.Conn, len(all))
+		for i := range all {
+			conns[i] = connect(t, c.Addr(all[i].Node))
 		}
-		e2e.Eventually(t, "a batch is taken", func() (err error) {
-			for _, r := range pipeline(t, conns[batch%len(all)], commands) {
-				if r.IsError() && !e2e.Transient(r) && !e2e.Uncertain(r) {
-					t.Fatalf("%s", r.Raw)
-				} else if r.IsError() {
-					err = errors.New(string(r.Str))
+		for batch := range e2e.Scaled(150, 90) {
+			h := all[batch%len(all)]
+			var commands [][]string
+			for i := range 80 {
+				kind := r.IntN(6)
+				key := h.Key(fmt.Sprint("k", min(kind, 4)), r.IntN(3000))
+				value := strings.Repeat("v", r.IntN(1000))
+				commands = append(commands, [][]string{{"HSET", key, fmt.Sprint(i), value}, {"ZADD", key, fmt.Sprint(i), value},
+					{"SADD", key, value}, {"RPUSH", key, value}, {"SET", key, value}, {"GET", key}}[kind])
+			}
+			e2e.Eventually(t, "a batch is taken", func() (err error) {
+				for _, r := range pipeline(t, conns[batch%len(all)], commands) {
+					if r.IsError() && !e2e.Transient(r) && !e2e.Uncertain(r) {
+						t.Fatalf("%s", r.Raw)
+					} else if r.IsError() {
+						err = errors.New(string(r.Str))
+					}
+				}
+				return err
+			})
+		}
+		for i := range c.Len() {
+			e2e.Eventually(t, "the node is below maxmemory", func() error {
+				if used := e2e.InfoNumber(t, c.Addr(i), "memory", "used_memory"); used > limit {
+					return fmt.Errorf("%d bytes", used)
+				}
+				return nil
+			})
+		}
+		e2e.AwaitEqualReplicas(t, c)
+		for i := range c.Len() {
+			if e2e.InfoNumber(t, c.Addr(i), "stats", "evicted_keys") == 0 {
+				t.Errorf("node %d has evicted nothing", i)
+			}
+		}
+		// A node's report of excess memory may still be pending.
+		e2e.Eventually(t, "all replicas take the same", func() error {
+			groups, err := e2e.GroupInfo(c.Addr(0))
+			for i := range c.Len() {
+				other, oerr := e2e.GroupInfo(c.Addr(i))
+				err = errors.Join(err, oerr)
+				for name, g := range groups {
+					if name != "group0" && other[name]["used_memory"] != g["used_memory"] {
+						err = errors.Join(err, fmt.Errorf("%s takes %s on node 0 and %s on node %d", name, g["used_memory"], other[name]["used_memory"], i))
+					}
 				}
 			}
 			return err
 		})
-	}
-	for i := range c.Len() {
-		e2e.Eventually(t, "the node is below maxmemory", func() error {
-			if used := e2e.InfoNumber(t, c.Addr(i), "memory", "used_memory"); used > limit {
-				return fmt.Errorf("%d bytes", used)
-			}
-			return nil
-		})
-	}
-	e2e.AwaitEqualReplicas(t, c)
-	for i := range c.Len() {
-		if e2e.InfoNumber(t, c.Addr(i), "stats", "evicted_keys") == 0 {
-			t.Errorf("node %d has evicted nothing", i)
-		}
-	}
-	// A node's report of excess memory may still be pending.
-	e2e.Eventually(t, "all replicas take the same", func() error {
-		groups, err := e2e.GroupInfo(c.Addr(0))
-		for i := range c.Len() {
-			other, oerr := e2e.GroupInfo(c.Addr(i))
-			err = errors.Join(err, oerr)
-			for name, g := range groups {
-				if name != "group0" && other[name]["used_memory"] != g["used_memory"] {
-					err = errors.Join(err, fmt.Errorf("%s takes %s on node 0 and %s on node %d", name, g["used_memory"], other[name]["used_memory"], i))
-				}
-			}
-		}
-		return err
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // setting returns a directive's value on a node.
@@ -44,87 +45,89 @@ func logged(p *harness.Process, texts ...string) error {
 // all nodes by the time of the reply, and node-local settings stay local.
 func TestSettingsEverywhere(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartCluster(t, "--maxmemory", "1gb")
-	for i := range c.Len() {
-		e2e.Eventually(t, "the feature level", func() error { return e2e.CheckFeatureLevel(c.Addr(i), int(rules.Newest)) })
-	}
-	var took []time.Duration
-	for n := range 100 {
-		size := fmt.Sprint(100000000 + n)
-		began := time.Now()
-		e2e.Text(t, c.Addr(n%c.Len()), "CONFIG", "SET", "maxmemory", size, "maxmemory-samples", fmt.Sprint(n+1))
-		took = append(took, time.Since(began))
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartCluster(t, "--maxmemory", "1gb")
 		for i := range c.Len() {
-			if got := setting(t, c.Addr(i), "maxmemory"); got != size {
-				t.Fatalf("change %d on node %d: node %d has %s at once, want %s", n, n%c.Len(), i, got, size)
+			e2e.Eventually(t, "the feature level", func() error { return e2e.CheckFeatureLevel(c.Addr(i), int(rules.Newest)) })
+		}
+		var took []time.Duration
+		for n := range 100 {
+			size := fmt.Sprint(100000000 + n)
+			began := time.Now()
+			e2e.Text(t, c.Addr(n%c.Len()), "CONFIG", "SET", "maxmemory", size, "maxmemory-samples", fmt.Sprint(n+1))
+			took = append(took, time.Since(began))
+			for i := range c.Len() {
+				if got := setting(t, c.Addr(i), "maxmemory"); got != size {
+					t.Fatalf("change %d on node %d: node %d has %s at once, want %s", n, n%c.Len(), i, got, size)
+				}
 			}
 		}
-	}
-	slices.Sort(took)
-	t.Logf("CONFIG SET took %v, the slowest %v", took[len(took)/2], took[len(took)-1])
+		slices.Sort(took)
+		t.Logf("CONFIG SET took %v, the slowest %v", took[len(took)/2], took[len(took)-1])
 
-	// One command can set both kinds, and sets neither if one fails.
-	e2e.Text(t, c.Addr(0), "CONFIG", "SET", "loglevel", "verbose", "timeout", "77")
-	if _, err := e2e.Ask(c.Addr(0), "CONFIG", "SET", "loglevel", "debug", "timeout", "78", "port", "1"); err == nil {
-		t.Error("the port of a node is changed")
-	}
-	for i, level := range []string{"verbose", "notice", "notice"} {
-		if got := setting(t, c.Addr(i), "loglevel") + setting(t, c.Addr(i), "timeout"); got != level+"77" {
-			t.Errorf("node %d: loglevel and timeout %s", i, got)
+		// One command can set both kinds, and sets neither if one fails.
+		e2e.Text(t, c.Addr(0), "CONFIG", "SET", "loglevel", "verbose", "timeout", "77")
+		if _, err := e2e.Ask(c.Addr(0), "CONFIG", "SET", "loglevel", "debug", "timeout", "78", "port", "1"); err == nil {
+			t.Error("the port of a node is changed")
 		}
-	}
-	if all := strings.Fields(setting(t, c.Addr(1), "quorate-cluster-settings")); !slices.Contains(all, "maxmemory-policy") || slices.Contains(all, "port") {
-		t.Errorf("quorate-cluster-settings has %v", all)
-	}
-
-	// Concurrent changes all take effect.
-	done := make(chan error)
-	names := []string{"slowlog-max-len", "latency-monitor-threshold", "lfu-log-factor", "tracking-table-max-keys", "acllog-max-len", "repl-ping-replica-period"}
-	for i, name := range names {
-		go func() {
-			_, err := e2e.AskWithRetry(c.Addr(i%c.Len()), "CONFIG", "SET", name, "33")
-			done <- err
-		}()
-	}
-	for range names {
-		e2e.Must(t, <-done)
-	}
-	for _, name := range names {
-		for i := range c.Len() {
-			if got := setting(t, c.Addr(i), name); got != "33" {
-				t.Errorf("node %d has %s %s", i, name, got)
+		for i, level := range []string{"verbose", "notice", "notice"} {
+			if got := setting(t, c.Addr(i), "loglevel") + setting(t, c.Addr(i), "timeout"); got != level+"77" {
+				t.Errorf("node %d: loglevel and timeout %s", i, got)
 			}
 		}
-	}
-
-	// A node that was down has the new settings before it serves again.
-	e2e.Must(t, c.Kill(2))
-	e2e.Text(t, c.Addr(0), "CONFIG", "SET", "maxmemory-policy", "allkeys-lfu", "hash-max-listpack-entries", "3")
-	e2e.Must(t, c.Restart(2))
-	e2e.Must(t, c.WaitReady(context.Background()))
-	h := e2e.Shards(t, c)[2]
-	if got := setting(t, c.Addr(2), "maxmemory-policy"); got != "allkeys-lfu" {
-		t.Errorf("the node that was down has %s", got)
-	}
-	e2e.Reply(t, c.Addr(2), "HSET", h.Key("h", 0), "1", "1", "2", "2", "3", "3", "4", "4")
-	if got := e2e.Text(t, c.Addr(2), "OBJECT", "ENCODING", h.Key("h", 0)); got != "hashtable" {
-		t.Errorf("its group goes by other thresholds: %s", got)
-	}
-
-	// After a full restart, replicated settings take precedence over the configuration.
-	for i := range c.Len() {
-		e2e.Must(t, c.Terminate(i))
-	}
-	for i := range c.Len() {
-		e2e.Must(t, c.Node(i).Start())
-	}
-	e2e.Must(t, c.WaitReady(context.Background()))
-	for i := range c.Len() {
-		if got := setting(t, c.Addr(i), "maxmemory"); got != "100000099" {
-			t.Errorf("after a restart node %d has maxmemory %s", i, got)
+		if all := strings.Fields(setting(t, c.Addr(1), "quorate-cluster-settings")); !slices.Contains(all, "maxmemory-policy") || slices.Contains(all, "port") {
+			t.Errorf("quorate-cluster-settings has %v", all)
 		}
-		e2e.Must(t, logged(c.Node(i), "[WARN]", "directive=maxmemory ", "configuration=1073741824", "in-force=100000099", "CONFIG REWRITE"))
-	}
+
+		// Concurrent changes all take effect.
+		done := make(chan error)
+		names := []string{"slowlog-max-len", "latency-monitor-threshold", "lfu-log-factor", "tracking-table-max-keys", "acllog-max-len", "repl-ping-replica-period"}
+		for i, name := range names {
+			go func() {
+				_, err := e2e.AskWithRetry(c.Addr(i%c.Len()), "CONFIG", "SET", name, "33")
+				done <- err
+			}()
+		}
+		for range names {
+			e2e.Must(t, <-done)
+		}
+		for _, name := range names {
+			for i := range c.Len() {
+				if got := setting(t, c.Addr(i), name); got != "33" {
+					t.Errorf("node %d has %s %s", i, name, got)
+				}
+			}
+		}
+
+		// A node that was down has the new settings before it serves again.
+		e2e.Must(t, c.Kill(2))
+		e2e.Text(t, c.Addr(0), "CONFIG", "SET", "maxmemory-policy", "allkeys-lfu", "hash-max-listpack-entries", "3")
+		e2e.Must(t, c.Restart(2))
+		e2e.Must(t, c.WaitReady(context.Background()))
+		h := e2e.Shards(t, c)[2]
+		if got := setting(t, c.Addr(2), "maxmemory-policy"); got != "allkeys-lfu" {
+			t.Errorf("the node that was down has %s", got)
+		}
+		e2e.Reply(t, c.Addr(2), "HSET", h.Key("h", 0), "1", "1", "2", "2", "3", "3", "4", "4")
+		if got := e2e.Text(t, c.Addr(2), "OBJECT", "ENCODING", h.Key("h", 0)); got != "hashtable" {
+			t.Errorf("its group goes by other thresholds: %s", got)
+		}
+
+		// After a full restart, replicated settings take precedence over the configuration.
+		for i := range c.Len() {
+			e2e.Must(t, c.Terminate(i))
+		}
+		for i := range c.Len() {
+			e2e.Must(t, c.Node(i).Start())
+		}
+		e2e.Must(t, c.WaitReady(context.Background()))
+		for i := range c.Len() {
+			if got := setting(t, c.Addr(i), "maxmemory"); got != "100000099" {
+				t.Errorf("after a restart node %d has maxmemory %s", i, got)
+			}
+			e2e.Must(t, logged(c.Node(i), "[WARN]", "directive=maxmemory ", "configuration=1073741824", "in-force=100000099", "CONFIG REWRITE"))
+		}
+	})
 }
 
 // TestSettingsEviction checks that a new leader uses the eviction policy that was set through

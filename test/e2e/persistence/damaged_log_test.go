@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // damageLog flips a bit in a killed node's log, the given number of records before the end. Package
@@ -78,37 +79,39 @@ func TestDamagedLogAlone(t *testing.T) {
 // nodes.
 func TestDamagedLogInCluster(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartCluster(t)
-	own := e2e.Shards(t, c)
-	for i := range 60 {
-		e2e.Text(t, c.Addr(i%3), "SET", own[i%3].Key("k", i), "v")
-	}
-	for i := range c.Len() {
-		e2e.Must(t, c.Kill(i))
-	}
-	damageLog(t, c, 0, 1) // Damage to the last record would look like an interrupted write.
-	for i := range c.Len() {
-		e2e.Must(t, c.Restart(i))
-	}
-	e2e.Must(t, c.WaitReady(context.Background()))
-	e2e.Shards(t, c)
-	e2e.AwaitEqualReplicas(t, c)
-	e2e.Eventually(t, "all replicas vote", func() error { return recovering(c) })
-	for _, want := range []string{"the log was damaged: this node continues", "this replica resumes voting"} {
-		if tail := c.Node(0).LogTail(1000); !strings.Contains(tail, want) {
-			t.Errorf("no %q in\n%s", want, tail)
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartCluster(t)
+		own := e2e.Shards(t, c)
+		for i := range 60 {
+			e2e.Text(t, c.Addr(i%3), "SET", own[i%3].Key("k", i), "v")
 		}
-	}
-	for i := range 60 {
-		if got := e2e.Text(t, c.Addr(i%3), "GET", own[i%3].Key("k", i)); got != "v" {
-			t.Errorf("GET of key %d is %q", i, got)
+		for i := range c.Len() {
+			e2e.Must(t, c.Kill(i))
 		}
-	}
-	killAll(t, c) // The recovery must not run again.
-	e2e.Must(t, recovering(c))
-	if len(damagedFiles(t, c)) == 0 {
-		t.Error("the damaged files are gone from a disk that has room")
-	}
+		damageLog(t, c, 0, 1) // Damage to the last record would look like an interrupted write.
+		for i := range c.Len() {
+			e2e.Must(t, c.Restart(i))
+		}
+		e2e.Must(t, c.WaitReady(context.Background()))
+		e2e.Shards(t, c)
+		e2e.AwaitEqualReplicas(t, c)
+		e2e.Eventually(t, "all replicas vote", func() error { return recovering(c) })
+		for _, want := range []string{"the log was damaged: this node continues", "this replica resumes voting"} {
+			if tail := c.Node(0).LogTail(1000); !strings.Contains(tail, want) {
+				t.Errorf("no %q in\n%s", want, tail)
+			}
+		}
+		for i := range 60 {
+			if got := e2e.Text(t, c.Addr(i%3), "GET", own[i%3].Key("k", i)); got != "v" {
+				t.Errorf("GET of key %d is %q", i, got)
+			}
+		}
+		killAll(t, c) // The recovery must not run again.
+		e2e.Must(t, recovering(c))
+		if len(damagedFiles(t, c)) == 0 {
+			t.Error("the damaged files are gone from a disk that has room")
+		}
+	})
 }
 
 // damagedFiles returns the damaged files that a repair has preserved on the first node.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -292,13 +293,15 @@ func TestShutdownSaveCluster(t *testing.T) {
 // the file, and do not count as changes since the last save.
 func TestChangesAfterSaveCluster(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartCluster(t, "--save", "")
-	for _, h := range e2e.Shards(t, c) {
-		e2e.Text(t, c.Addr(h.Node), "EVAL", "for i = 1, 20000 do redis.call('zadd', KEYS[1], i, i) end return 'OK'", "1", h.Key("big", 0))
-		other := c.Addr((h.Node + 1) % c.Len())
-		e2e.Text(t, other, "SAVE")
-		if info := e2e.Text(t, other, "INFO", "persistence"); !strings.Contains(info, "rdb_changes_since_last_save:0\r\n") {
-			t.Errorf("after SAVE and no write: %s", info)
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartCluster(t, "--save", "")
+		for _, h := range e2e.Shards(t, c) {
+			e2e.Text(t, c.Addr(h.Node), "EVAL", "for i = 1, 20000 do redis.call('zadd', KEYS[1], i, i) end return 'OK'", "1", h.Key("big", 0))
+			other := c.Addr((h.Node + 1) % c.Len())
+			e2e.Text(t, other, "SAVE")
+			if info := e2e.Text(t, other, "INFO", "persistence"); !strings.Contains(info, "rdb_changes_since_last_save:0\r\n") {
+				t.Errorf("after SAVE and no write: %s", info)
+			}
 		}
-	}
+	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // inMulti returns the steps of a transaction whose commands are separated by semicolons.
@@ -40,48 +41,57 @@ func TestOperationsOnAllKeys(t *testing.T) {
 }
 
 func TestLargeTransferIsReported(t *testing.T) {
-	conn := e2e.DialNode(t, startPlainShards(t, 4), 1)
-	expectSteps(t, conn, [][2]string{
-		{"SETRANGE {a}big 2999999 x", "3000000"}, {"SETRANGE {b}big 1999999 x", "2000000"}, {"CONFIG SET slowlog-log-slower-than 0", "OK"},
-		{"EVAL return(redis.call('append',KEYS[2],'y')) 2 {a}big {b}big", "2000001"},
-	})
-	log, err := conn.Do("SLOWLOG", "GET")
-	e2e.Must(t, err)
-	for _, want := range []string{"bytes between shards:\r\n$6\r\n{b}big", "such as {b}"} {
-		if !strings.Contains(string(log.Raw), want) {
-			t.Errorf("SLOWLOG lacks %q: %q", want, log.Raw)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		conn := e2e.DialNode(t, startPlainShards(t, 4), 1)
+		expectSteps(t, conn, [][2]string{
+			{"SETRANGE {a}big 2999999 x", "3000000"}, {"SETRANGE {b}big 1999999 x", "2000000"}, {"CONFIG SET slowlog-log-slower-than 0", "OK"},
+			{"EVAL return(redis.call('append',KEYS[2],'y')) 2 {a}big {b}big", "2000001"},
+		})
+		log, err := conn.Do("SLOWLOG", "GET")
+		e2e.Must(t, err)
+		for _, want := range []string{"bytes between shards:\r\n$6\r\n{b}big", "such as {b}"} {
+			if !strings.Contains(string(log.Raw), want) {
+				t.Errorf("SLOWLOG lacks %q: %q", want, log.Raw)
+			}
 		}
-	}
+	})
 }
 
 // A transaction that reads a key and then changes it invalidates its own client's copy, whether the
 // value is transferred or stays in its shard.
 func TestTransactionInvalidatesItsOwnReads(t *testing.T) {
-	c := startPlainShards(t, 4)
-	for _, offset := range []string{"1", "99999"} {
-		conn := e2e.DialNode(t, c, 1)
-		for _, line := range []string{"SETRANGE b " + offset + " x", "SETRANGE a " + offset + " x", "HELLO 3", "CLIENT TRACKING ON"} {
-			e2e.Do(t, conn, strings.Fields(line)...)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := startPlainShards(t, 4)
+		for _, offset := range []string{"1", "99999"} {
+			conn := e2e.DialNode(t, c, 1)
+			for _, line := range []string{"SETRANGE b " + offset + " x", "SETRANGE a " + offset + " x", "HELLO 3", "CLIENT TRACKING ON"} {
+				e2e.Do(t, conn, strings.Fields(line)...)
+			}
+			for _, step := range inMulti("STRLEN a; STRLEN b; APPEND a y; APPEND b y", "") {
+				conn.Send(strings.Fields(step[0])...)
+			}
+			e2e.Must(t, conn.Flush())
+			for seen := ""; !strings.Contains(seen, "\na\r") || !strings.Contains(seen, "\nb\r"); {
+				reply, err := conn.Receive()
+				e2e.Must(t, err)
+				seen += string(reply.Raw)
+			}
 		}
-		for _, step := range inMulti("STRLEN a; STRLEN b; APPEND a y; APPEND b y", "") {
-			conn.Send(strings.Fields(step[0])...)
-		}
-		e2e.Must(t, conn.Flush())
-		for seen := ""; !strings.Contains(seen, "\na\r") || !strings.Contains(seen, "\nb\r"); {
-			reply, err := conn.Receive()
-			e2e.Must(t, err)
-			seen += string(reply.Raw)
-		}
-	}
+	})
 }
 
 // A reservation gets the room that it would have on one shard.
 func TestReservationsAcrossShards(t *testing.T) {
-	c := e2e.StartStandalone(t)
-	e2e.Must(t, c.Divide(t.Context(), 4))
-	conn := e2e.DialNode(t, c, 0)
-	expectSteps(t, conn, [][2]string{{"CONFIG SET maxmemory 8mb", "OK"}, {"SETRANGE a 4999999 x", "5000000"}, {"BF.RESERVE b 0.01 100000", "OK"}})
-	expectSteps(t, conn, inMulti("BF.ADD b x; BF.ADD {b}f x; SETRANGE a 8999999 x", "[1 1 9000000]"))
-	expectSteps(t, conn, [][2]string{{"FLUSHDB", "OK"}, {"SETRANGE b 4999999 x", "5000000"}})
-	expectSteps(t, conn, inMulti("FLUSHDB; BF.RESERVE c 0.01 3500000", "[OK OK]"))
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartStandalone(t)
+		e2e.Must(t, c.Divide(t.Context(), 4))
+		conn := e2e.DialNode(t, c, 0)
+		expectSteps(t, conn, [][2]string{{"CONFIG SET maxmemory 8mb", "OK"}, {"SETRANGE a 4999999 x", "5000000"}, {"BF.RESERVE b 0.01 100000", "OK"}})
+		expectSteps(t, conn, inMulti("BF.ADD b x; BF.ADD {b}f x; SETRANGE a 8999999 x", "[1 1 9000000]"))
+		expectSteps(t, conn, [][2]string{{"FLUSHDB", "OK"}, {"SETRANGE b 4999999 x", "5000000"}})
+		expectSteps(t, conn, inMulti("FLUSHDB; BF.RESERVE c 0.01 3500000", "[OK OK]"))
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -18,92 +19,94 @@ import (
 // visible on all nodes, and no client is redirected.
 func TestPlainNodes(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartPlainNodes(t)
-	conns := e2e.DialAll(t, c)
-	same := func(what string, got wire.Reply, want string) {
-		t.Helper()
-		if string(got.Raw) != want {
-			t.Errorf("%s: %q, want %q", what, got.Raw, want)
-		}
-	}
-	e2e.Eventually(t, "INFO says who leads, and all are masters to clients that look there", func() error {
-		leaders := 0
-		for _, conn := range conns {
-			info := string(e2e.Do(t, conn, "INFO", "replication").Str)
-			leads := strings.Contains(info, "quorate_role:leader\r\n")
-			if leads {
-				leaders++
-			}
-			if !strings.Contains(info, "role:master\r\n") || leads != strings.Contains(info, "connected_slaves:2\r\n") || strings.Contains(info, "slave0:") {
-				return fmt.Errorf("%q", info)
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartPlainNodes(t)
+		conns := e2e.DialAll(t, c)
+		same := func(what string, got wire.Reply, want string) {
+			t.Helper()
+			if string(got.Raw) != want {
+				t.Errorf("%s: %q, want %q", what, got.Raw, want)
 			}
 		}
-		if leaders != 1 {
-			return fmt.Errorf("%d leaders", leaders)
-		}
-		return nil
-	})
-	for i, conn := range conns {
-		other := conns[(i+1)%len(conns)]
-		// Commands on keys of several slots, and in another database.
-		same("MSET", e2e.Do(t, conn, "MSET", "a", fmt.Sprint(i), "b", "2", "c", "3"), "+OK\r\n")
-		same("MGET", e2e.Do(t, other, "MGET", "a", "c"), fmt.Sprintf("*2\r\n$1\r\n%d\r\n$1\r\n3\r\n", i))
-		e2e.Do(t, conn, "SELECT", "3")
-		same("DBSIZE", e2e.Do(t, conn, "DBSIZE"), ":0\r\n")
-		e2e.Do(t, conn, "SELECT", "0")
-
-		// A transaction with watched keys.
-		for _, touched := range []bool{false, true} {
-			e2e.Do(t, conn, "WATCH", "a", "w")
-			if touched {
-				e2e.Do(t, other, "SET", "w", "x")
+		e2e.Eventually(t, "INFO says who leads, and all are masters to clients that look there", func() error {
+			leaders := 0
+			for _, conn := range conns {
+				info := string(e2e.Do(t, conn, "INFO", "replication").Str)
+				leads := strings.Contains(info, "quorate_role:leader\r\n")
+				if leads {
+					leaders++
+				}
+				if !strings.Contains(info, "role:master\r\n") || leads != strings.Contains(info, "connected_slaves:2\r\n") || strings.Contains(info, "slave0:") {
+					return fmt.Errorf("%q", info)
+				}
 			}
-			e2e.Do(t, conn, "MULTI")
-			e2e.Do(t, conn, "INCR", "a")
-			want := fmt.Sprintf("*1\r\n:%d\r\n", i+1)
-			if touched {
-				want = "*-1\r\n"
-			}
-			same("EXEC", e2e.Do(t, conn, "EXEC"), want)
-		}
-
-		// Blocked commands, served and timed out.
-		conn.Send("BLPOP", "queue", "0")
-		e2e.Must(t, conn.Flush())
-		e2e.Eventually(t, "the push finds the one who waits", func() error {
-			if r := e2e.Do(t, other, "LLEN", "queue"); string(r.Raw) != ":0\r\n" {
-				return errors.New(string(r.Raw))
+			if leaders != 1 {
+				return fmt.Errorf("%d leaders", leaders)
 			}
 			return nil
 		})
-		same("RPUSH", e2e.Do(t, other, "RPUSH", "queue", "x"), ":1\r\n")
-		r, err := conn.Receive()
-		e2e.Must(t, err)
-		same("BLPOP", r, "*2\r\n$5\r\nqueue\r\n$1\r\nx\r\n")
-		same("BLPOP in vain", e2e.Do(t, conn, "BLPOP", "queue", "0.05"), "*-1\r\n")
+		for i, conn := range conns {
+			other := conns[(i+1)%len(conns)]
+			// Commands on keys of several slots, and in another database.
+			same("MSET", e2e.Do(t, conn, "MSET", "a", fmt.Sprint(i), "b", "2", "c", "3"), "+OK\r\n")
+			same("MGET", e2e.Do(t, other, "MGET", "a", "c"), fmt.Sprintf("*2\r\n$1\r\n%d\r\n$1\r\n3\r\n", i))
+			e2e.Do(t, conn, "SELECT", "3")
+			same("DBSIZE", e2e.Do(t, conn, "DBSIZE"), ":0\r\n")
+			e2e.Do(t, conn, "SELECT", "0")
 
-		// Scripts, and messages to subscribers of another node.
-		same("EVAL", e2e.Do(t, conn, "EVAL", "return redis.call('INCRBY', KEYS[1], 5)", "1", fmt.Sprint("n", i)), ":5\r\n")
-		sub, err := wire.Dial(context.Background(), c.Addr(i), e2e.Timeout)
-		e2e.Must(t, err)
-		_, err = sub.Do("SUBSCRIBE", "news")
-		e2e.Must(t, err)
-		e2e.Do(t, other, "PUBLISH", "news", "hello")
-		if r, err := sub.Receive(); err != nil || !strings.HasSuffix(string(r.Raw), "news\r\n$5\r\nhello\r\n") {
-			t.Errorf("message: %q %v", r.Raw, err)
+			// A transaction with watched keys.
+			for _, touched := range []bool{false, true} {
+				e2e.Do(t, conn, "WATCH", "a", "w")
+				if touched {
+					e2e.Do(t, other, "SET", "w", "x")
+				}
+				e2e.Do(t, conn, "MULTI")
+				e2e.Do(t, conn, "INCR", "a")
+				want := fmt.Sprintf("*1\r\n:%d\r\n", i+1)
+				if touched {
+					want = "*-1\r\n"
+				}
+				same("EXEC", e2e.Do(t, conn, "EXEC"), want)
+			}
+
+			// Blocked commands, served and timed out.
+			conn.Send("BLPOP", "queue", "0")
+			e2e.Must(t, conn.Flush())
+			e2e.Eventually(t, "the push finds the one who waits", func() error {
+				if r := e2e.Do(t, other, "LLEN", "queue"); string(r.Raw) != ":0\r\n" {
+					return errors.New(string(r.Raw))
+				}
+				return nil
+			})
+			same("RPUSH", e2e.Do(t, other, "RPUSH", "queue", "x"), ":1\r\n")
+			r, err := conn.Receive()
+			e2e.Must(t, err)
+			same("BLPOP", r, "*2\r\n$5\r\nqueue\r\n$1\r\nx\r\n")
+			same("BLPOP in vain", e2e.Do(t, conn, "BLPOP", "queue", "0.05"), "*-1\r\n")
+
+			// Scripts, and messages to subscribers of another node.
+			same("EVAL", e2e.Do(t, conn, "EVAL", "return redis.call('INCRBY', KEYS[1], 5)", "1", fmt.Sprint("n", i)), ":5\r\n")
+			sub, err := wire.Dial(context.Background(), c.Addr(i), e2e.Timeout)
+			e2e.Must(t, err)
+			_, err = sub.Do("SUBSCRIBE", "news")
+			e2e.Must(t, err)
+			e2e.Do(t, other, "PUBLISH", "news", "hello")
+			if r, err := sub.Receive(); err != nil || !strings.HasSuffix(string(r.Raw), "news\r\n$5\r\nhello\r\n") {
+				t.Errorf("message: %q %v", r.Raw, err)
+			}
+			sub.Close()
 		}
-		sub.Close()
-	}
-	// Tracked keys are invalidated by writes through any node.
-	for i, conn := range conns {
-		e2e.Do(t, conn, "HELLO", "3")
-		e2e.Do(t, conn, "CLIENT", "TRACKING", "ON")
-		e2e.Do(t, conn, "GET", "b")
-		e2e.Do(t, conns[(i+1)%len(conns)], "INCR", "b")
-		if r, err := conn.Receive(); err != nil || string(r.Raw) != ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nb\r\n" {
-			t.Errorf("node %d: %q %v", i, r.Raw, err)
+		// Tracked keys are invalidated by writes through any node.
+		for i, conn := range conns {
+			e2e.Do(t, conn, "HELLO", "3")
+			e2e.Do(t, conn, "CLIENT", "TRACKING", "ON")
+			e2e.Do(t, conn, "GET", "b")
+			e2e.Do(t, conns[(i+1)%len(conns)], "INCR", "b")
+			if r, err := conn.Receive(); err != nil || string(r.Raw) != ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nb\r\n" {
+				t.Errorf("node %d: %q %v", i, r.Raw, err)
+			}
 		}
-	}
+	})
 }
 
 // TestPlainNodesClients checks that commands about clients and subscriptions cover all nodes.
@@ -302,77 +305,79 @@ func TestPlainNodesAdopt(t *testing.T) {
 // is lost.
 func TestPlainNodesSurvive(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartPlainNodes(t)
-	leader := func() int {
-		for i := range c.Len() {
-			if info, err := e2e.Ask(c.Addr(i), "INFO", "quorate"); err == nil && strings.Contains(string(info.Str), "group1:state=leader,serving=true") {
-				return i
-			}
-		}
-		return -1
-	}
-	for _, end := range []func(int) error{c.Terminate, c.Kill} {
-		var victim int
-		e2e.Eventually(t, "a node leads", func() error {
-			if victim = leader(); victim < 0 {
-				return errors.New("none does")
-			}
-			return nil
-		})
-		var wg sync.WaitGroup
-		var stop atomic.Bool
-		acked, open := make([]atomic.Int64, 2*c.Len()), make([]int64, 2*c.Len())
-		for w := range acked {
-			conn, err := wire.Dial(context.Background(), c.Addr(w%c.Len()), e2e.Timeout)
-			e2e.Must(t, err)
-			_, err = conn.Do("DEL", fmt.Sprint("count", w))
-			e2e.Must(t, err)
-			wg.Go(func() {
-				defer conn.Close()
-				for !stop.Load() {
-					switch r, err := conn.Do("INCR", fmt.Sprint("count", w)); {
-					case err != nil:
-						open[w]++
-						if w%c.Len() != victim {
-							t.Errorf("the connection to node %d, which lives, ended: %v", w%c.Len(), err)
-						}
-						return
-					case e2e.Uncertain(r):
-						open[w]++
-					case r.IsError():
-						t.Errorf("node %d: %s", w%c.Len(), r.Str)
-					default:
-						acked[w].Add(1)
-					}
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartPlainNodes(t)
+		leader := func() int {
+			for i := range c.Len() {
+				if info, err := e2e.Ask(c.Addr(i), "INFO", "quorate"); err == nil && strings.Contains(string(info.Str), "group1:state=leader,serving=true") {
+					return i
 				}
-			})
-		}
-		all := func(more int64) func() error {
-			var before []int64
-			for w := range acked {
-				before = append(before, acked[w].Load())
 			}
-			return func() error {
-				for w := range acked {
-					if w%c.Len() != victim && acked[w].Load() < before[w]+more {
-						return fmt.Errorf("client %d has counted to %d", w, acked[w].Load())
-					}
+			return -1
+		}
+		for _, end := range []func(int) error{c.Terminate, c.Kill} {
+			var victim int
+			e2e.Eventually(t, "a node leads", func() error {
+				if victim = leader(); victim < 0 {
+					return errors.New("none does")
 				}
 				return nil
+			})
+			var wg sync.WaitGroup
+			var stop atomic.Bool
+			acked, open := make([]atomic.Int64, 2*c.Len()), make([]int64, 2*c.Len())
+			for w := range acked {
+				conn, err := wire.Dial(context.Background(), c.Addr(w%c.Len()), e2e.Timeout)
+				e2e.Must(t, err)
+				_, err = conn.Do("DEL", fmt.Sprint("count", w))
+				e2e.Must(t, err)
+				wg.Go(func() {
+					defer conn.Close()
+					for !stop.Load() {
+						switch r, err := conn.Do("INCR", fmt.Sprint("count", w)); {
+						case err != nil:
+							open[w]++
+							if w%c.Len() != victim {
+								t.Errorf("the connection to node %d, which lives, ended: %v", w%c.Len(), err)
+							}
+							return
+						case e2e.Uncertain(r):
+							open[w]++
+						case r.IsError():
+							t.Errorf("node %d: %s", w%c.Len(), r.Str)
+						default:
+							acked[w].Add(1)
+						}
+					}
+				})
 			}
-		}
-		e2e.Eventually(t, "all clients count", all(20))
-		e2e.Must(t, end(victim))
-		e2e.Eventually(t, "clients of the others go on", all(20))
-		stop.Store(true)
-		wg.Wait()
-		for w := range acked {
-			n, _ := e2e.Reply(t, c.Addr((victim+1)%c.Len()), "INCRBY", fmt.Sprint("count", w), "0").Int()
-			if done := acked[w].Load(); n < done || n > done+open[w] {
-				t.Errorf("client %d: %d acknowledged, %d uncertain, the value is %d", w, done, open[w], n)
+			all := func(more int64) func() error {
+				var before []int64
+				for w := range acked {
+					before = append(before, acked[w].Load())
+				}
+				return func() error {
+					for w := range acked {
+						if w%c.Len() != victim && acked[w].Load() < before[w]+more {
+							return fmt.Errorf("client %d has counted to %d", w, acked[w].Load())
+						}
+					}
+					return nil
+				}
 			}
+			e2e.Eventually(t, "all clients count", all(20))
+			e2e.Must(t, end(victim))
+			e2e.Eventually(t, "clients of the others go on", all(20))
+			stop.Store(true)
+			wg.Wait()
+			for w := range acked {
+				n, _ := e2e.Reply(t, c.Addr((victim+1)%c.Len()), "INCRBY", fmt.Sprint("count", w), "0").Int()
+				if done := acked[w].Load(); n < done || n > done+open[w] {
+					t.Errorf("client %d: %d acknowledged, %d uncertain, the value is %d", w, done, open[w], n)
+				}
+			}
+			e2e.Must(t, c.Restart(victim))
+			e2e.Must(t, c.WaitReady(context.Background()))
 		}
-		e2e.Must(t, c.Restart(victim))
-		e2e.Must(t, c.WaitReady(context.Background()))
-	}
+	})
 }

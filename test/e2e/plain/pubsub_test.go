@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -67,34 +68,37 @@ func TestSubscribersOfAStoppedNodeAreDisconnected(t *testing.T) {
 
 // Every committed write has exactly one event, in order, even if the primary is killed.
 func TestKeyspaceEventsSurviveAFailover(t *testing.T) {
-	c := startPlainShards(t, 1)
-	primary := e2e.LeaderOf(t, c)
-	subscriber, writer := e2e.DialNode(t, c, (primary+1)%3), e2e.DialNode(t, c, (primary+2)%3)
-	e2e.Do(t, writer, "CONFIG", "SET", "notify-keyspace-events", "E$")
-	e2e.Do(t, subscriber, "SUBSCRIBE", "__keyevent@0__:set")
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := startPlainShards(t, 1)
+		primary := e2e.LeaderOf(t, c)
+		subscriber, writer := e2e.DialNode(t, c, (primary+1)%3), e2e.DialNode(t, c, (primary+2)%3)
+		e2e.Do(t, writer, "CONFIG", "SET", "notify-keyspace-events", "E$")
+		e2e.Do(t, subscriber, "SUBSCRIBE", "__keyevent@0__:set")
 
-	const keys = 2000
-	for i := range keys {
-		writer.Send("SET", "key:"+strconv.Itoa(i), "v")
-		if i%100 == 99 {
-			e2e.Must(t, writer.Flush())
+		const keys = 2000
+		for i := range keys {
+			writer.Send("SET", "key:"+strconv.Itoa(i), "v")
+			if i%100 == 99 {
+				e2e.Must(t, writer.Flush())
+			}
+			if i == keys/2 {
+				_, err := writer.Receive()
+				e2e.Must(t, err)
+				e2e.Must(t, c.Kill(primary))
+			}
 		}
-		if i == keys/2 {
-			_, err := writer.Receive()
+		for range keys - 1 {
+			_, err := writer.Receive() // an error reply is fine: EXISTS tells what was written
 			e2e.Must(t, err)
-			e2e.Must(t, c.Kill(primary))
 		}
-	}
-	for range keys - 1 {
-		_, err := writer.Receive() // an error reply is fine: EXISTS tells what was written
-		e2e.Must(t, err)
-	}
-	e2e.Do(t, writer, "SET", "last", "v")
-	for i := range keys {
-		key := "key:" + strconv.Itoa(i)
-		if n, _ := e2e.Do(t, writer, "EXISTS", key).Int(); n == 1 {
-			expectMessage(t, subscriber, key)
+		e2e.Do(t, writer, "SET", "last", "v")
+		for i := range keys {
+			key := "key:" + strconv.Itoa(i)
+			if n, _ := e2e.Do(t, writer, "EXISTS", key).Int(); n == 1 {
+				expectMessage(t, subscriber, key)
+			}
 		}
-	}
-	expectMessage(t, subscriber, "last")
+		expectMessage(t, subscriber, "last")
+	})
 }

@@ -10,19 +10,26 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
-// onPlainTopologies runs a test on one node, at a follower of three, and on four shards. The test
-// gets the node to send its commands to, and another node if there is one.
+// onPlainTopologies runs a test in simulated time on one node, at a follower of three, and on four
+// shards. The test gets the node to send its commands to, and another node if there is one.
 func onPlainTopologies(t *testing.T, test func(t *testing.T, c *harness.Cluster, node, other int)) {
-	t.Run("one node", func(t *testing.T) { test(t, e2e.StartStandalone(t), 0, 0) })
-	t.Run("follower", func(t *testing.T) {
+	run := func(name string, test func(t *testing.T)) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			simulation.Run(t, test)
+		})
+	}
+	run("one node", func(t *testing.T) { test(t, e2e.StartStandalone(t), 0, 0) })
+	run("follower", func(t *testing.T) {
 		c := startPlainShards(t, 1)
 		primary := e2e.LeaderOf(t, c)
 		test(t, c, (primary+1)%3, (primary+2)%3)
 	})
-	t.Run("four shards", func(t *testing.T) { test(t, startPlainShards(t, 4), 0, 1) })
+	run("four shards", func(t *testing.T) { test(t, startPlainShards(t, 4), 0, 1) })
 }
 
 // startPlainShards starts a plain server of three nodes.
@@ -142,65 +149,74 @@ func TestScriptTimeRises(t *testing.T) {
 
 // TestScriptFlushesAllShards combines a flush with declared and undeclared keys of all shards.
 func TestScriptFlushesAllShards(t *testing.T) {
-	const count = `local n = 0 for i = 1, 100 do n = n + redis.call('EXISTS', 'k' .. i) end `
-	conn := e2e.DialNode(t, startPlainShards(t, 4), 0)
-	for _, x := range []struct{ script, reply, size string }{
-		{`redis.call('FLUSHALL') ` + count, ":0\r\n", ":0\r\n"},
-		{`redis.call('FLUSHDB') redis.call('MSET', KEYS[1], 1, 'k1', 1) ` + count, ":1\r\n", ":2\r\n"},
-		{count + `redis.call('SET', KEYS[2], 1) redis.call('FLUSHALL') `, ":100\r\n", ":0\r\n"},
-	} {
-		e2e.Do(t, conn, "EVAL", `for i = 1, 100 do redis.call('SET', 'k' .. i, i) end`, "0")
-		expectRaw(t, conn, x.reply, "EVAL", x.script+"return n", "2", "a", "b")
-		expectRaw(t, conn, x.size, "DBSIZE")
-	}
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		const count = `local n = 0 for i = 1, 100 do n = n + redis.call('EXISTS', 'k' .. i) end `
+		conn := e2e.DialNode(t, startPlainShards(t, 4), 0)
+		for _, x := range []struct{ script, reply, size string }{
+			{`redis.call('FLUSHALL') ` + count, ":0\r\n", ":0\r\n"},
+			{`redis.call('FLUSHDB') redis.call('MSET', KEYS[1], 1, 'k1', 1) ` + count, ":1\r\n", ":2\r\n"},
+			{count + `redis.call('SET', KEYS[2], 1) redis.call('FLUSHALL') `, ":100\r\n", ":0\r\n"},
+		} {
+			e2e.Do(t, conn, "EVAL", `for i = 1, 100 do redis.call('SET', 'k' .. i, i) end`, "0")
+			expectRaw(t, conn, x.reply, "EVAL", x.script+"return n", "2", "a", "b")
+			expectRaw(t, conn, x.size, "DBSIZE")
+		}
+	})
 }
 
 // The budget applies, and redis.log writes to the log, on every path that a script can take.
 func TestScriptBudgetAndLogOnAllPaths(t *testing.T) {
-	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 1,
-		Args: []string{"--quorate-script-steps", "1000000"}})
-	e2e.Must(t, c.Divide(t.Context(), 4))
-	conn := e2e.DialNode(t, c, 0)
-	for i, call := range [][]string{
-		{"EVAL_RO", "", "1", "a"},
-		{"EVAL_RO", "", "2", "a", "b"},
-		{"EVAL", "", "1", "a"},
-		{"EVAL", "redis.call('SET', KEYS[1], 1) ", "1", "a"},
-		{"EVAL", "redis.call('SET', KEYS[2], 1) ", "2", "a", "b"},
-	} {
-		call[1] += fmt.Sprintf("redis.log(redis.LOG_WARNING, 'path', %d) for i = 1, 2e6 do end", i)
-		r, err := conn.Do(call...)
-		if err != nil || !strings.Contains(string(r.Raw), "more steps") {
-			t.Errorf("%q: got %q, %v, want the error for steps", call, r.Raw, err)
-		}
-		e2e.Eventually(t, "the script's message is logged once", func() error {
-			log, err := os.ReadFile(c.Node(0).LogPath())
-			if n := strings.Count(string(log), fmt.Sprintf(`"path %d"`, i)); err == nil && n != 1 {
-				err = fmt.Errorf("%q: %d lines", call, n)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 1,
+			Args: []string{"--quorate-script-steps", "1000000"}})
+		e2e.Must(t, c.Divide(t.Context(), 4))
+		conn := e2e.DialNode(t, c, 0)
+		for i, call := range [][]string{
+			{"EVAL_RO", "", "1", "a"},
+			{"EVAL_RO", "", "2", "a", "b"},
+			{"EVAL", "", "1", "a"},
+			{"EVAL", "redis.call('SET', KEYS[1], 1) ", "1", "a"},
+			{"EVAL", "redis.call('SET', KEYS[2], 1) ", "2", "a", "b"},
+		} {
+			call[1] += fmt.Sprintf("redis.log(redis.LOG_WARNING, 'path', %d) for i = 1, 2e6 do end", i)
+			r, err := conn.Do(call...)
+			if err != nil || !strings.Contains(string(r.Raw), "more steps") {
+				t.Errorf("%q: got %q, %v, want the error for steps", call, r.Raw, err)
 			}
-			return err
-		})
-	}
+			e2e.Eventually(t, "the script's message is logged once", func() error {
+				log, err := os.ReadFile(c.Node(0).LogPath())
+				if n := strings.Count(string(log), fmt.Sprintf(`"path %d"`, i)); err == nil && n != 1 {
+					err = fmt.Errorf("%q: %d lines", call, n)
+				}
+				return err
+			})
+		}
+	})
 }
 
 // EVALSHA finds a script that EVAL has cached in a shard that was removed since.
 func TestCachedScriptsOutliveTheirShard(t *testing.T) {
-	c := startPlainShards(t, 4)
-	conn := e2e.DialNode(t, c, 0)
-	source := func(tag string) string { return "return '" + tag + "'" }
-	tags := []string{"{a}", "{b}", "{c}", "{d}"} // one in each shard
-	for _, tag := range tags {
-		e2e.Do(t, conn, "EVAL", source(tag), "1", tag)
-	}
-	e2e.Must(t, c.Divide(t.Context(), 1))
-	e2e.Eventually(t, "the empty shards are removed", func() error {
-		r, err := conn.Do("CLUSTER", "STATE")
-		if n := strings.Count(string(r.Raw), `"members"`); err == nil && n > 2 { // with the control group
-			err = fmt.Errorf("%d groups", n)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := startPlainShards(t, 4)
+		conn := e2e.DialNode(t, c, 0)
+		source := func(tag string) string { return "return '" + tag + "'" }
+		tags := []string{"{a}", "{b}", "{c}", "{d}"} // one in each shard
+		for _, tag := range tags {
+			e2e.Do(t, conn, "EVAL", source(tag), "1", tag)
 		}
-		return err
+		e2e.Must(t, c.Divide(t.Context(), 1))
+		e2e.Eventually(t, "the empty shards are removed", func() error {
+			r, err := conn.Do("CLUSTER", "STATE")
+			if n := strings.Count(string(r.Raw), `"members"`); err == nil && n > 2 { // with the control group
+				err = fmt.Errorf("%d groups", n)
+			}
+			return err
+		})
+		for _, tag := range tags {
+			expectRaw(t, conn, "$3\r\n"+tag+"\r\n", "EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(source(tag)))), "1", tag)
+		}
 	})
-	for _, tag := range tags {
-		expectRaw(t, conn, "$3\r\n"+tag+"\r\n", "EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(source(tag)))), "1", tag)
-	}
 }

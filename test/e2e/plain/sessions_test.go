@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -26,20 +27,24 @@ func invalid(keys ...string) string {
 // as with redis-server.
 func TestPlainNodesTracking(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartPlainNodes(t)
-	leader := e2e.LeaderOf(t, c)
-	tracksAsOne(t, c, (leader+1)%c.Len(), (leader+2)%c.Len())
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartPlainNodes(t)
+		leader := e2e.LeaderOf(t, c)
+		tracksAsOne(t, c, (leader+1)%c.Len(), (leader+2)%c.Len())
+	})
 }
 
 // TestReplicaTracking is like TestPlainNodesTracking, for servers that were joined at runtime.
 func TestReplicaTracking(t *testing.T) {
 	t.Parallel()
-	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Args: []string{"--replica-read-only", "no"}})
-	for i := 1; i < c.Len(); i++ {
-		e2e.ReplicaOf(t, c.Addr(i), c.Addr(0))
-	}
-	awaitVoters(t, 3, c.Addrs()...)
-	tracksAsOne(t, c, 1, 2)
+	simulation.Run(t, func(t *testing.T) {
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Args: []string{"--replica-read-only", "no"}})
+		for i := 1; i < c.Len(); i++ {
+			e2e.ReplicaOf(t, c.Addr(i), c.Addr(0))
+		}
+		awaitVoters(t, 3, c.Addrs()...)
+		tracksAsOne(t, c, 1, 2)
+	})
 }
 
 // tracksAsOne tests client tracking on the node with index at. next is another follower.
@@ -204,18 +209,20 @@ func TestPlainNodesSessions(t *testing.T) {
 // command on the same node.
 func TestPlainNodesFollowAndStop(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartPlainNodes(t)
-	leader := e2e.LeaderOf(t, c)
-	for i := range c.Len() {
-		conn := e2e.DialNode(t, c, (leader+1+i)%c.Len())
-		for range 5 {
-			for _, words := range [][]string{{"REPLICAOF", "localhost", "1"}, {"REPLICAOF", "NO", "ONE"}, {"SET", "x", "1"}} {
-				if r, err := conn.Do(words...); err != nil || string(r.Str) != "OK" {
-					t.Fatalf("%q: %q, %v", words, r.Raw, err)
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartPlainNodes(t)
+		leader := e2e.LeaderOf(t, c)
+		for i := range c.Len() {
+			conn := e2e.DialNode(t, c, (leader+1+i)%c.Len())
+			for range 5 {
+				for _, words := range [][]string{{"REPLICAOF", "localhost", "1"}, {"REPLICAOF", "NO", "ONE"}, {"SET", "x", "1"}} {
+					if r, err := conn.Do(words...); err != nil || string(r.Str) != "OK" {
+						t.Fatalf("%q: %q, %v", words, r.Raw, err)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 // TestPlainNodesHandedOver pushes an element that one blocked client passes on to another. The
@@ -223,50 +230,52 @@ func TestPlainNodesFollowAndStop(t *testing.T) {
 // the log entry that follows the push.
 func TestPlainNodesHandedOver(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartPlainNodes(t)
-	leader := e2e.LeaderOf(t, c)
-	at := c.Addr((leader + 1) % c.Len())
-	ctx, stop := context.WithCancel(t.Context())
-	var others sync.WaitGroup
-	defer others.Wait()
-	defer stop()
-	for i := range 16 {
-		// Ends with ctx; waited for above.
-		others.Go(func() {
-			conn, err := wire.Dial(ctx, c.Addr(leader), e2e.Timeout)
-			if err != nil {
-				return
-			}
-			defer conn.Close()
-			for ctx.Err() == nil {
-				if _, err := conn.Do("SET", fmt.Sprint("other:", i), strings.Repeat("x", 10_000)); err != nil {
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartPlainNodes(t)
+		leader := e2e.LeaderOf(t, c)
+		at := c.Addr((leader + 1) % c.Len())
+		ctx, stop := context.WithCancel(t.Context())
+		var others sync.WaitGroup
+		defer others.Wait()
+		defer stop()
+		for i := range 16 {
+			// Ends with ctx; waited for above.
+			others.Go(func() {
+				conn, err := wire.Dial(ctx, c.Addr(leader), e2e.Timeout)
+				if err != nil {
 					return
 				}
+				defer conn.Close()
+				for ctx.Err() == nil {
+					if _, err := conn.Do("SET", fmt.Sprint("other:", i), strings.Repeat("x", 10_000)); err != nil {
+						return
+					}
+				}
+			})
+		}
+		conn := e2e.DialNode(t, c, (leader+1)%c.Len())
+		for round := range 30 {
+			var waiting sync.WaitGroup
+			for n, lists := range [][2]string{{"there", "back"}, {"back", "there"}} {
+				waiting.Go(func() {
+					if r, err := e2e.Ask(at, "BRPOPLPUSH", lists[0], lists[1], "0"); err != nil || string(r.Str) != "x" {
+						t.Errorf("round %d: BRPOPLPUSH: %q, %v", round, r.Raw, err)
+					}
+				})
+				e2e.Eventually(t, "the client waits", func() error {
+					if info := e2e.Text(t, at, "INFO", "clients"); !strings.Contains(info, fmt.Sprintf("blocked_clients:%d\r\n", n+1)) {
+						return errors.New(info)
+					}
+					return nil
+				})
 			}
-		})
-	}
-	conn := e2e.DialNode(t, c, (leader+1)%c.Len())
-	for round := range 30 {
-		var waiting sync.WaitGroup
-		for n, lists := range [][2]string{{"there", "back"}, {"back", "there"}} {
-			waiting.Go(func() {
-				if r, err := e2e.Ask(at, "BRPOPLPUSH", lists[0], lists[1], "0"); err != nil || string(r.Str) != "x" {
-					t.Errorf("round %d: BRPOPLPUSH: %q, %v", round, r.Raw, err)
-				}
-			})
-			e2e.Eventually(t, "the client waits", func() error {
-				if info := e2e.Text(t, at, "INFO", "clients"); !strings.Contains(info, fmt.Sprintf("blocked_clients:%d\r\n", n+1)) {
-					return errors.New(info)
-				}
-				return nil
-			})
+			e2e.Do(t, conn, "RPUSH", "there", "x")
+			there, back := e2e.Do(t, conn, "LLEN", "there"), e2e.Do(t, conn, "LLEN", "back")
+			waiting.Wait()
+			if string(there.Raw) != ":1\r\n" || string(back.Raw) != ":0\r\n" {
+				t.Fatalf("round %d: %q and %q", round, there.Raw, back.Raw)
+			}
+			e2e.Do(t, conn, "DEL", "there")
 		}
-		e2e.Do(t, conn, "RPUSH", "there", "x")
-		there, back := e2e.Do(t, conn, "LLEN", "there"), e2e.Do(t, conn, "LLEN", "back")
-		waiting.Wait()
-		if string(there.Raw) != ":1\r\n" || string(back.Raw) != ":0\r\n" {
-			t.Fatalf("round %d: %q and %q", round, there.Raw, back.Raw)
-		}
-		e2e.Do(t, conn, "DEL", "there")
-	}
+	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -37,123 +38,129 @@ func setKeys(t *testing.T, conn *wire.Conn, prefix string, keys int) {
 // migrate.
 func TestShardsAllKeys(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartLoopbackPlainNodes(t)
-	conns := e2e.DialAll(t, c)
-	any := func() *wire.Conn { return conns[rand.IntN(len(conns))] }
-	keys := e2e.Scaled(4000, 1000)
-	stop := keepMoving(t, c)
-	defer stop()
-	for round := range e2e.Scaled(12, 2) {
-		setKeys(t, any(), fmt.Sprint("k", round, "."), keys)
-		for _, count := range []string{"20", "1000"} {
-			seen := map[string]bool{}
-			for cursor := "0"; ; {
-				r := e2e.Do(t, any(), "SCAN", cursor, "COUNT", count)
-				if r.IsError() || len(r.Elems) != 2 {
-					t.Fatalf("SCAN: %q", r.Raw)
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartLoopbackPlainNodes(t)
+		conns := e2e.DialAll(t, c)
+		any := func() *wire.Conn { return conns[rand.IntN(len(conns))] }
+		keys := e2e.Scaled(4000, 1000)
+		stop := keepMoving(t, c)
+		defer stop()
+		for round := range e2e.Scaled(12, 2) {
+			setKeys(t, any(), fmt.Sprint("k", round, "."), keys)
+			for _, count := range []string{"20", "1000"} {
+				seen := map[string]bool{}
+				for cursor := "0"; ; {
+					r := e2e.Do(t, any(), "SCAN", cursor, "COUNT", count)
+					if r.IsError() || len(r.Elems) != 2 {
+						t.Fatalf("SCAN: %q", r.Raw)
+					}
+					for _, k := range r.Elems[1].Strings() {
+						seen[k] = true
+					}
+					if cursor = string(r.Elems[0].Str); cursor == "0" {
+						break
+					}
 				}
-				for _, k := range r.Elems[1].Strings() {
-					seen[k] = true
-				}
-				if cursor = string(r.Elems[0].Str); cursor == "0" {
-					break
+				if len(seen) != keys {
+					t.Errorf("round %d: SCAN finds %d keys of %d", round, len(seen), keys)
 				}
 			}
-			if len(seen) != keys {
-				t.Errorf("round %d: SCAN finds %d keys of %d", round, len(seen), keys)
+			if n, _ := e2e.Do(t, any(), "DBSIZE").Int(); int(n) != keys {
+				t.Errorf("round %d: DBSIZE is %d, there are %d keys", round, n, keys)
+			}
+			if all := e2e.Do(t, any(), "KEYS", "*").Strings(); len(all) != keys {
+				t.Errorf("round %d: KEYS finds %d keys of %d", round, len(all), keys)
+			}
+			e2e.Do(t, any(), "SWAPDB", "0", "1")
+			if n, _ := e2e.Do(t, any(), "DBSIZE").Int(); n != 0 {
+				t.Errorf("round %d: SWAPDB has left %d keys", round, n)
+			}
+			e2e.Do(t, any(), "SWAPDB", "1", "0")
+			if n, _ := e2e.Do(t, any(), "DBSIZE").Int(); int(n) != keys {
+				t.Errorf("round %d: SWAPDB has brought back %d keys of %d", round, n, keys)
+			}
+			e2e.Do(t, any(), "FLUSHALL")
+			if n, _ := e2e.Do(t, any(), "DBSIZE").Int(); n != 0 {
+				t.Errorf("round %d: FLUSHALL has left %d keys", round, n)
 			}
 		}
-		if n, _ := e2e.Do(t, any(), "DBSIZE").Int(); int(n) != keys {
-			t.Errorf("round %d: DBSIZE is %d, there are %d keys", round, n, keys)
-		}
-		if all := e2e.Do(t, any(), "KEYS", "*").Strings(); len(all) != keys {
-			t.Errorf("round %d: KEYS finds %d keys of %d", round, len(all), keys)
-		}
-		e2e.Do(t, any(), "SWAPDB", "0", "1")
-		if n, _ := e2e.Do(t, any(), "DBSIZE").Int(); n != 0 {
-			t.Errorf("round %d: SWAPDB has left %d keys", round, n)
-		}
-		e2e.Do(t, any(), "SWAPDB", "1", "0")
-		if n, _ := e2e.Do(t, any(), "DBSIZE").Int(); int(n) != keys {
-			t.Errorf("round %d: SWAPDB has brought back %d keys of %d", round, n, keys)
-		}
-		e2e.Do(t, any(), "FLUSHALL")
-		if n, _ := e2e.Do(t, any(), "DBSIZE").Int(); n != 0 {
-			t.Errorf("round %d: FLUSHALL has left %d keys", round, n)
-		}
-	}
+	})
 }
 
 // TestShardsUnreplied checks that all commands of clients with replies turned off are executed
 // while slots migrate.
 func TestShardsUnreplied(t *testing.T) {
 	t.Parallel()
-	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true, Args: harness.Patient})
-	conns, over := e2e.DialAll(t, c), make(chan struct{})
-	var wait sync.WaitGroup
-	var said atomic.Int64
-	for who, conn := range conns {
-		wait.Go(func() {
-			for n := 0; ; n++ {
-				select {
-				case <-over:
-					return
-				default:
+	simulation.Run(t, func(t *testing.T) {
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true, Args: harness.Patient})
+		conns, over := e2e.DialAll(t, c), make(chan struct{})
+		var wait sync.WaitGroup
+		var said atomic.Int64
+		for who, conn := range conns {
+			wait.Go(func() {
+				for n := 0; ; n++ {
+					select {
+					case <-over:
+						return
+					default:
+					}
+					conn.Send("CLIENT", "REPLY", "SKIP")
+					conn.Send("SET", fmt.Sprint(who, ".", n), "v")
+					if _, err := conn.Do("PING"); err != nil {
+						t.Error(err)
+						return
+					}
+					said.Add(1)
 				}
-				conn.Send("CLIENT", "REPLY", "SKIP")
-				conn.Send("SET", fmt.Sprint(who, ".", n), "v")
-				if _, err := conn.Do("PING"); err != nil {
-					t.Error(err)
-					return
-				}
-				said.Add(1)
-			}
-		})
-	}
-	for _, shards := range []int{4, 1, 3, 2}[:e2e.Scaled(4, 2)] {
-		e2e.Must(t, c.Divide(t.Context(), shards))
-	}
-	close(over)
-	wait.Wait()
-	if n, _ := e2e.Do(t, conns[0], "DBSIZE").Int(); n != said.Load() {
-		t.Errorf("of %d keys that were set there are %d", said.Load(), n)
-	}
+			})
+		}
+		for _, shards := range []int{4, 1, 3, 2}[:e2e.Scaled(4, 2)] {
+			e2e.Must(t, c.Divide(t.Context(), shards))
+		}
+		close(over)
+		wait.Wait()
+		if n, _ := e2e.Do(t, conns[0], "DBSIZE").Int(); n != said.Load() {
+			t.Errorf("of %d keys that were set there are %d", said.Load(), n)
+		}
+	})
 }
 
 // TestShardsSwapKilled kills the node that is running SWAPDB. All shards must soon agree on the
 // databases, however far it got.
 func TestShardsSwapKilled(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartLoopbackPlainNodes(t)
-	conn := e2e.DialAll(t, c)[0]
-	if r := e2e.Do(t, conn, "CLUSTER", "MIGRATION", "SHARDS", "4"); r.IsError() {
-		t.Fatalf("%q", r.Raw)
-	}
-	const keys = 500
-	setKeys(t, conn, "k", keys)
-	for round := range e2e.Scaled(5, 2) {
-		done := make(chan struct{})
-		go func() { // Ends with the node.
-			defer close(done)
-			for {
-				if _, err := e2e.Ask(c.Addr(2), "SWAPDB", "0", "1"); err != nil {
-					return
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartLoopbackPlainNodes(t)
+		conn := e2e.DialAll(t, c)[0]
+		if r := e2e.Do(t, conn, "CLUSTER", "MIGRATION", "SHARDS", "4"); r.IsError() {
+			t.Fatalf("%q", r.Raw)
+		}
+		const keys = 500
+		setKeys(t, conn, "k", keys)
+		for round := range e2e.Scaled(5, 2) {
+			done := make(chan struct{})
+			go func() { // Ends with the node.
+				defer close(done)
+				for {
+					if _, err := e2e.Ask(c.Addr(2), "SWAPDB", "0", "1"); err != nil {
+						return
+					}
 				}
-			}
-		}()
-		// Kill the node at an arbitrary time.
-		time.Sleep(time.Duration(100+rand.IntN(50)) * time.Millisecond)
-		e2e.Must(t, c.Kill(2))
-		<-done
-		e2e.Eventually(t, "all keys are in one database", func() error {
-			r := e2e.Do(t, conn, "DBSIZE")
-			if n, ok := r.Int(); !ok || n != 0 && n != keys {
-				return fmt.Errorf("round %d: %q", round, r.Raw)
-			}
-			return nil
-		})
-		e2e.Must(t, c.Restart(2))
-	}
+			}()
+			// Kill the node at an arbitrary time.
+			time.Sleep(time.Duration(100+rand.IntN(50)) * time.Millisecond)
+			e2e.Must(t, c.Kill(2))
+			<-done
+			e2e.Eventually(t, "all keys are in one database", func() error {
+				r := e2e.Do(t, conn, "DBSIZE")
+				if n, ok := r.Int(); !ok || n != 0 && n != keys {
+					return fmt.Errorf("round %d: %q", round, r.Raw)
+				}
+				return nil
+			})
+			e2e.Must(t, c.Restart(2))
+		}
+	})
 }
 
 // TestShardsFollowed replicates to redis-server from a server whose shards change.

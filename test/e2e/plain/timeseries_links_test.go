@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/seeds"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -32,71 +33,77 @@ var linkChanges = []string{
 // TestLinkedSeriesAcrossShards compares random transactions on series with compaction rules with the
 // same transactions on one shard.
 func TestLinkedSeriesAcrossShards(t *testing.T) {
-	r := rand.New(rand.NewPCG(seeds.New(t), 0))
-	one, four := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.DialAll(t, startPlainShards(t, 4))
-	memory := regexp.MustCompile(`memoryUsage \d+`)
-	compare := func(commands ...string) {
-		want, got := pipelineOf(t, one, commands), pipelineOf(t, four[r.IntN(len(four))], commands)
-		if memory.ReplaceAllString(got, "") != memory.ReplaceAllString(want, "") {
-			t.Fatalf("%.100q:\n got %.2000s\nwant %.2000s", commands, got, want)
-		}
-	}
-	for range e2e.Scaled(60, 6) {
-		compare("FLUSHALL")
-		for _, tag := range "abcd" {
-			compare(linkedSeries(tag, r.IntN(4) > 0)...)
-		}
-		now := seriesSamples
-		for range 50 {
-			tx := []string{"MULTI"}
-			for range 2 + r.IntN(4) {
-				now += r.IntN(6)
-				tx = append(tx, strings.Split(drawLinked(r, now), ";")...)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		r := rand.New(rand.NewPCG(seeds.New(t), 0))
+		one, four := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.DialAll(t, startPlainShards(t, 4))
+		memory := regexp.MustCompile(`memoryUsage \d+`)
+		compare := func(commands ...string) {
+			want, got := pipelineOf(t, one, commands), pipelineOf(t, four[r.IntN(len(four))], commands)
+			if memory.ReplaceAllString(got, "") != memory.ReplaceAllString(want, "") {
+				t.Fatalf("%.100q:\n got %.2000s\nwant %.2000s", commands, got, want)
 			}
-			compare(append(tx, "EXEC")...)
 		}
-		compare("TS.MRANGE 5990 + LATEST FILTER l=1")
-	}
+		for range e2e.Scaled(60, 6) {
+			compare("FLUSHALL")
+			for _, tag := range "abcd" {
+				compare(linkedSeries(tag, r.IntN(4) > 0)...)
+			}
+			now := seriesSamples
+			for range 50 {
+				tx := []string{"MULTI"}
+				for range 2 + r.IntN(4) {
+					now += r.IntN(6)
+					tx = append(tx, strings.Split(drawLinked(r, now), ";")...)
+				}
+				compare(append(tx, "EXEC")...)
+			}
+			compare("TS.MRANGE 5990 + LATEST FILTER l=1")
+		}
+	})
 }
 
 // TestRulesBetweenShards compares rules whose destinations are in other shards with the same rules on
 // one shard. Late samples need longer excerpts of the destinations.
 func TestRulesBetweenShards(t *testing.T) {
-	r := rand.New(rand.NewPCG(seeds.New(t), 0))
-	one, four := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.DialAll(t, startPlainShards(t, 4))
-	compare := func(format string, args ...any) {
-		commands := strings.Split(fmt.Sprintf(format, args...), ";")
-		if want, got := pipelineOf(t, one, commands), pipelineOf(t, four[r.IntN(len(four))], commands); got != want {
-			t.Fatalf("%.100q:\n got %.2000s\nwant %.2000s", commands, got, want)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		r := rand.New(rand.NewPCG(seeds.New(t), 0))
+		one, four := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.DialAll(t, startPlainShards(t, 4))
+		compare := func(format string, args ...any) {
+			commands := strings.Split(fmt.Sprintf(format, args...), ";")
+			if want, got := pipelineOf(t, one, commands), pipelineOf(t, four[r.IntN(len(four))], commands); got != want {
+				t.Fatalf("%.100q:\n got %.2000s\nwant %.2000s", commands, got, want)
+			}
 		}
-	}
-	for source := range 4 {
-		compare("TS.CREATE s%d DUPLICATE_POLICY LAST", source)
-		for i, aggregator := range []string{"sum", "twa", "max"} {
-			compare("TS.CREATE %s%d RETENTION %d LABELS l 1", aggregator, source, i*900)
-			compare("TS.CREATERULE s%d %s%[1]d AGGREGATION %s 10", source, aggregator)
+		for source := range 4 {
+			compare("TS.CREATE s%d DUPLICATE_POLICY LAST", source)
+			for i, aggregator := range []string{"sum", "twa", "max"} {
+				compare("TS.CREATE %s%d RETENTION %d LABELS l 1", aggregator, source, i*900)
+				compare("TS.CREATERULE s%d %s%[1]d AGGREGATION %s 10", source, aggregator)
+			}
 		}
-	}
-	now := 2000
-	sample := func() string {
-		now += r.IntN(6)
-		return fmt.Sprintf("s%d %d %s", r.IntN(4), now-r.IntN(oneOf(r, []int{1, 1, 1, 30, 2000})), oneOf(r, []string{"1", "2.5", "7", "nan"}))
-	}
-	for i := range e2e.Scaled(6000, 500) {
-		switch r.IntN(20) {
-		case 0:
-			compare("TS.DEL %s%d %d %d", oneOf(r, []string{"s", "sum"}), r.IntN(4), now-60, now-r.IntN(60))
-		case 1, 2:
-			compare("MULTI; TS.ADD %s; TS.ADD %s; TS.RANGE sum0 - + COUNT 1; EXEC", sample(), sample())
-		case 3, 4, 5:
-			compare("TS.ADD %s; TS.ADD %s; TS.ADD %s", sample(), sample(), sample())
-		default:
-			compare("TS.MADD %s %s %s", sample(), sample(), sample())
+		now := 2000
+		sample := func() string {
+			now += r.IntN(6)
+			return fmt.Sprintf("s%d %d %s", r.IntN(4), now-r.IntN(oneOf(r, []int{1, 1, 1, 30, 2000})), oneOf(r, []string{"1", "2.5", "7", "nan"}))
 		}
-		if i%20 == 19 {
-			compare("TS.MRANGE - + FILTER l=1")
+		for i := range e2e.Scaled(6000, 500) {
+			switch r.IntN(20) {
+			case 0:
+				compare("TS.DEL %s%d %d %d", oneOf(r, []string{"s", "sum"}), r.IntN(4), now-60, now-r.IntN(60))
+			case 1, 2:
+				compare("MULTI; TS.ADD %s; TS.ADD %s; TS.RANGE sum0 - + COUNT 1; EXEC", sample(), sample())
+			case 3, 4, 5:
+				compare("TS.ADD %s; TS.ADD %s; TS.ADD %s", sample(), sample(), sample())
+			default:
+				compare("TS.MADD %s %s %s", sample(), sample(), sample())
+			}
+			if i%20 == 19 {
+				compare("TS.MRANGE - + FILTER l=1")
+			}
 		}
-	}
+	})
 }
 
 // TestLatestWaitsForItsSource reads LATEST beside a write, while other transactions lock the source.

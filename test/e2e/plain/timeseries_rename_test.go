@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 var ruleAcrossShards = [][2]string{
@@ -40,22 +41,28 @@ func TestRenameKeepsRule(t *testing.T) {
 }
 
 func TestRenameKeepsRuleDuringMigration(t *testing.T) {
-	c := startPlainShards(t, 1)
-	conn, divided := e2e.DialNode(t, c, 1), make(chan error, 1)
-	expectSteps(t, conn, ruleAcrossShards)
-	go func() { divided <- c.Divide(t.Context(), 3) }()
-	for n, after := 1, 0; after < 3 && !t.Failed(); n, after = n+1, after+len(divided) {
-		expectSteps(t, conn, renameRound(n))
-	}
-	e2e.Must(t, <-divided)
-	e2e.AwaitEqualReplicas(t, c)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := startPlainShards(t, 1)
+		conn, divided := e2e.DialNode(t, c, 1), make(chan error, 1)
+		expectSteps(t, conn, ruleAcrossShards)
+		go func() { divided <- c.Divide(t.Context(), 3) }()
+		for n, after := 1, 0; after < 3 && !t.Failed(); n, after = n+1, after+len(divided) {
+			expectSteps(t, conn, renameRound(n))
+		}
+		e2e.Must(t, <-divided)
+		e2e.AwaitEqualReplicas(t, c)
+	})
 }
 
 func TestRenameKeepsRuleInOneSlot(t *testing.T) {
-	c := e2e.StartCluster(t, "--quorate-cross-slot", "yes")
-	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{
-		{"MULTI", "OK"}, {"TS.CREATE k{b}", "QUEUED"}, {"TS.CREATE sum{b}", "QUEUED"},
-		{"TS.CREATERULE k{b} sum{b} AGGREGATION sum 2", "QUEUED"}, {"RENAME k{b} l{b}", "QUEUED"}, {"EXEC", "[OK OK OK OK]"},
-		{"RENAME l{b} k{a}", "CROSSSLOT the source and destination"},
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartCluster(t, "--quorate-cross-slot", "yes")
+		expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{
+			{"MULTI", "OK"}, {"TS.CREATE k{b}", "QUEUED"}, {"TS.CREATE sum{b}", "QUEUED"},
+			{"TS.CREATERULE k{b} sum{b} AGGREGATION sum 2", "QUEUED"}, {"RENAME k{b} l{b}", "QUEUED"}, {"EXEC", "[OK OK OK OK]"},
+			{"RENAME l{b} k{a}", "CROSSSLOT the source and destination"},
+		})
 	})
 }

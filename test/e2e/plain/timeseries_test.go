@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // With four shards, the tags a, b, c and d are in different ones.
@@ -68,96 +69,108 @@ func TestTimeSeriesSessions(t *testing.T) {
 }
 
 func TestTimeSeriesSurviveReload(t *testing.T) {
-	conn := e2e.DialNode(t, e2e.StartStandalone(t, "--enable-debug-command", "yes"), 0)
-	expectSteps(t, conn, seriesSetup)
-	expectSteps(t, conn, [][2]string{{"DEBUG RELOAD", "OK"}})
-	expectSteps(t, conn, seriesQueries)
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		conn := e2e.DialNode(t, e2e.StartStandalone(t, "--enable-debug-command", "yes"), 0)
+		expectSteps(t, conn, seriesSetup)
+		expectSteps(t, conn, [][2]string{{"DEBUG RELOAD", "OK"}})
+		expectSteps(t, conn, seriesQueries)
+	})
 }
 
 func TestTimeSeriesInClusterMode(t *testing.T) {
-	c := e2e.StartCluster(t, "--quorate-cross-slot", "yes")
-	for _, step := range seriesSetup {
-		if got := oneLine(e2e.OnCluster(t, c.Addr(0), strings.Fields(step[0])...)); got != step[1] {
-			t.Fatalf("%s: got %q, want %q", step[0], got, step[1])
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := e2e.StartCluster(t, "--quorate-cross-slot", "yes")
+		for _, step := range seriesSetup {
+			if got := oneLine(e2e.OnCluster(t, c.Addr(0), strings.Fields(step[0])...)); got != step[1] {
+				t.Fatalf("%s: got %q, want %q", step[0], got, step[1])
+			}
 		}
-	}
-	for _, conn := range e2e.DialAll(t, c) {
-		expectSteps(t, conn, seriesQueries)
-	}
-	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"TS.CREATERULE k{a} k{b} AGGREGATION sum 1", "CROSSSLOT"}})
+		for _, conn := range e2e.DialAll(t, c) {
+			expectSteps(t, conn, seriesQueries)
+		}
+		expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"TS.CREATERULE k{a} k{b} AGGREGATION sum 1", "CROSSSLOT"}})
+	})
 }
 
 // TestTimeSeriesDuringMigration also separates sources from their destinations.
 func TestTimeSeriesDuringMigration(t *testing.T) {
-	c := startPlainShards(t, 1)
-	conn, tags := e2e.DialNode(t, c, 1), []string{"{a}", "{b}", "{c}", "{d}"}
-	for _, tag := range tags {
-		expectSteps(t, conn, [][2]string{
-			{"TS.ADD k" + tag + " 0 1 LABELS t raw", "0"}, {"TS.CREATE {a}sum" + tag + " LABELS t sum", "OK"},
-			{"TS.CREATERULE k" + tag + " {a}sum" + tag + " AGGREGATION count 2", "OK"},
-			{"TS.CREATE m" + tag + " LABELS t batch", "OK"}, {"TS.CREATE {b}all" + tag, "OK"},
-			{"TS.CREATERULE m" + tag + " {b}all" + tag + " AGGREGATION count 1", "OK"},
-		})
-	}
-	divided := make(chan error, 1)
-	go func() { divided <- c.Divide(t.Context(), 3) }()
-	const total = "TS.MRANGE - + AGGREGATION %s 1000000000 FILTER t=%s GROUPBY t REDUCE sum"
-	n := 0
-	for after := 0; after < 3 && !t.Failed(); after += len(divided) {
-		var steps [][2]string
-		for range 4 {
-			n++
-			for _, tag := range tags { // TS.INCRBY fails if the pipeline is reordered.
-				steps = append(steps, [2]string{fmt.Sprint("TS.INCRBY k", tag, " 1 TIMESTAMP ", n), fmt.Sprint(n)})
-			}
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := startPlainShards(t, 1)
+		conn, tags := e2e.DialNode(t, c, 1), []string{"{a}", "{b}", "{c}", "{d}"}
+		for _, tag := range tags {
+			expectSteps(t, conn, [][2]string{
+				{"TS.ADD k" + tag + " 0 1 LABELS t raw", "0"}, {"TS.CREATE {a}sum" + tag + " LABELS t sum", "OK"},
+				{"TS.CREATERULE k" + tag + " {a}sum" + tag + " AGGREGATION count 2", "OK"},
+				{"TS.CREATE m" + tag + " LABELS t batch", "OK"}, {"TS.CREATE {b}all" + tag, "OK"},
+				{"TS.CREATERULE m" + tag + " {b}all" + tag + " AGGREGATION count 1", "OK"},
+			})
 		}
-		expectSteps(t, conn, append(steps, // A repeated sample would be refused as a duplicate.
-			[2]string{fmt.Sprintf("TS.MADD m{a} %[1]d 1 m{b} %[1]d 1 m{c} %[1]d 1 m{d} %[1]d 1", n), fmt.Sprint([]int{n, n, n, n})},
-			[2]string{fmt.Sprintf(total, "sum", "batch"), fmt.Sprintf("[[t=batch [] [[0 %d]]]]", n)},
-			[2]string{strings.Replace(fmt.Sprintf(total, "sum", "sum"), "+", "+ LATEST", 1), fmt.Sprintf("[[t=sum [] [[0 %d]]]]", 4*(n+1))},
-			[2]string{fmt.Sprintf(total, "last", "raw"), fmt.Sprintf("[[t=raw [] [[0 %d]]]]", 4*(n+1))},
-			[2]string{fmt.Sprintf(total, "sum", "sum"), fmt.Sprintf("[[t=sum [] [[0 %d]]]]", 4*n)}))
-	}
-	e2e.Must(t, <-divided)
-	expectSteps(t, conn, [][2]string{
-		{"TS.GET {a}sum{b} LATEST", fmt.Sprintf("[%d 1]", n)}, {"TS.INFO k{b}", fmt.Sprint("[totalSamples ", n+1)},
-		{"TS.INFO {b}all{a}", fmt.Sprint("[totalSamples ", n/4-1, " ")},
-		{"TS.DELETERULE k{b} {a}sum{b}", "OK"},
-		{"TS.CREATERULE k{b} {a}sum{b} AGGREGATION count 2", "OK"},
+		divided := make(chan error, 1)
+		go func() { divided <- c.Divide(t.Context(), 3) }()
+		const total = "TS.MRANGE - + AGGREGATION %s 1000000000 FILTER t=%s GROUPBY t REDUCE sum"
+		n := 0
+		for after := 0; after < 3 && !t.Failed(); after += len(divided) {
+			var steps [][2]string
+			for range 4 {
+				n++
+				for _, tag := range tags { // TS.INCRBY fails if the pipeline is reordered.
+					steps = append(steps, [2]string{fmt.Sprint("TS.INCRBY k", tag, " 1 TIMESTAMP ", n), fmt.Sprint(n)})
+				}
+			}
+			expectSteps(t, conn, append(steps, // A repeated sample would be refused as a duplicate.
+				[2]string{fmt.Sprintf("TS.MADD m{a} %[1]d 1 m{b} %[1]d 1 m{c} %[1]d 1 m{d} %[1]d 1", n), fmt.Sprint([]int{n, n, n, n})},
+				[2]string{fmt.Sprintf(total, "sum", "batch"), fmt.Sprintf("[[t=batch [] [[0 %d]]]]", n)},
+				[2]string{strings.Replace(fmt.Sprintf(total, "sum", "sum"), "+", "+ LATEST", 1), fmt.Sprintf("[[t=sum [] [[0 %d]]]]", 4*(n+1))},
+				[2]string{fmt.Sprintf(total, "last", "raw"), fmt.Sprintf("[[t=raw [] [[0 %d]]]]", 4*(n+1))},
+				[2]string{fmt.Sprintf(total, "sum", "sum"), fmt.Sprintf("[[t=sum [] [[0 %d]]]]", 4*n)}))
+		}
+		e2e.Must(t, <-divided)
+		expectSteps(t, conn, [][2]string{
+			{"TS.GET {a}sum{b} LATEST", fmt.Sprintf("[%d 1]", n)}, {"TS.INFO k{b}", fmt.Sprint("[totalSamples ", n+1)},
+			{"TS.INFO {b}all{a}", fmt.Sprint("[totalSamples ", n/4-1, " ")},
+			{"TS.DELETERULE k{b} {a}sum{b}", "OK"},
+			{"TS.CREATERULE k{b} {a}sum{b} AGGREGATION count 2", "OK"},
+		})
+		e2e.AwaitEqualReplicas(t, c)
 	})
-	e2e.AwaitEqualReplicas(t, c)
 }
 
 func TestBatchAcrossShardsTransfersNoSeries(t *testing.T) {
-	const samples = 10_000
-	c := startPlainShards(t, 3)
-	conn := e2e.DialNode(t, c, 1)
-	for _, key := range []string{"a", "b", "c"} {
-		e2e.Pipelined(t, c.Addr(1), samples, func(i int) []string {
-			return []string{"TS.ADD", key, strconv.Itoa(i), "1", "ENCODING", "UNCOMPRESSED"}
-		})
-	}
-	logBytes := func() (total int) {
-		e2e.AwaitEqualReplicas(t, c)
-		groups, err := e2e.GroupInfo(c.Addr(1))
-		e2e.Must(t, err)
-		for _, g := range groups {
-			n, err := strconv.Atoi(g["log_bytes"])
-			e2e.Must(t, err)
-			total += n
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		const samples = 10_000
+		c := startPlainShards(t, 3)
+		conn := e2e.DialNode(t, c, 1)
+		for _, key := range []string{"a", "b", "c"} {
+			e2e.Pipelined(t, c.Addr(1), samples, func(i int) []string {
+				return []string{"TS.ADD", key, strconv.Itoa(i), "1", "ENCODING", "UNCOMPRESSED"}
+			})
 		}
-		return total
-	}
-	before := logBytes()
-	expectSteps(t, conn, [][2]string{
-		{"TS.MADD a 50000 1 b 50001 2 c 50002 3 a 50003 4", "[50000 50001 50002 50003]"},
-		{"TS.GET a", "[50003 4]"}, {"TS.GET b", "[50001 2]"},
-		{"TS.MADD a 60000 1 {b}missing 1 1 a 60001 1", "[60000 ERR TSDB: the key is not a TSDB key 60001]"},
+		logBytes := func() (total int) {
+			e2e.AwaitEqualReplicas(t, c)
+			groups, err := e2e.GroupInfo(c.Addr(1))
+			e2e.Must(t, err)
+			for _, g := range groups {
+				n, err := strconv.Atoi(g["log_bytes"])
+				e2e.Must(t, err)
+				total += n
+			}
+			return total
+		}
+		before := logBytes()
+		expectSteps(t, conn, [][2]string{
+			{"TS.MADD a 50000 1 b 50001 2 c 50002 3 a 50003 4", "[50000 50001 50002 50003]"},
+			{"TS.GET a", "[50003 4]"}, {"TS.GET b", "[50001 2]"},
+			{"TS.MADD a 60000 1 {b}missing 1 1 a 60001 1", "[60000 ERR TSDB: the key is not a TSDB key 60001]"},
+		})
+		if grown := logBytes() - before; grown <= 0 || grown > samples {
+			t.Errorf("the logs have grown by %d bytes", grown)
+		}
+		expectSteps(t, conn, [][2]string{{"TS.MADD a 1 1 b 1", "ERR wrong number of arguments"}})
 	})
-	if grown := logBytes() - before; grown <= 0 || grown > samples {
-		t.Errorf("the logs have grown by %d bytes", grown)
-	}
-	expectSteps(t, conn, [][2]string{{"TS.MADD a 1 1 b 1", "ERR wrong number of arguments"}})
 }
 
 func TestCrossSlotRuleRestoredIntoCluster(t *testing.T) {
@@ -194,8 +207,11 @@ func TestCrossSlotRuleRestoredIntoCluster(t *testing.T) {
 }
 
 func TestScriptAppendsToLargeSeries(t *testing.T) {
-	const script = "for i = 1, 100000 do redis.call('TS.ADD', KEYS[1], i, 1, 'ENCODING', 'UNCOMPRESSED') end return 1"
-	expectRaw(t, e2e.DialNode(t, e2e.StartStandalone(t), 0), ":1\r\n", "EVAL", script, "1", "k")
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		const script = "for i = 1, 100000 do redis.call('TS.ADD', KEYS[1], i, 1, 'ENCODING', 'UNCOMPRESSED') end return 1"
+		expectRaw(t, e2e.DialNode(t, e2e.StartStandalone(t), 0), ":1\r\n", "EVAL", script, "1", "k")
+	})
 }
 
 const labelScript = "return(redis.call('ts.mget','FILTER','room=x')) "

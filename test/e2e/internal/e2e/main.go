@@ -38,6 +38,9 @@ func setUp(prepare func() (env []string, err error)) error {
 	if err := machines.Private(prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
 		return err
 	}
+	if err := errors.Join(harness.SmallSegments(), harness.CheapKeys()); err != nil {
+		return err
+	}
 	// A selection of tests does not wait, so that it can be run during a full run.
 	if flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.list").Value.String() == "" {
 		if err := lockSuite(); err != nil {
