@@ -142,7 +142,7 @@ func TestRollbackOfPatches(t *testing.T) {
 	state := func() string { // A rollback may change the order of keys.
 		return string(p.apply(0, p.op("MGET", "{k}0", "{k}1", "{k}t"), p.op("PEXPIRETIME", "{k}0"), p.op("PEXPIRETIME", "{k}1")))
 	}
-	for range 200 {
+	for range seeds.Rounds(200) {
 		p.doWords("SETRANGE {k}0 70000 x")
 		p.doWords("SETRANGE {k}1 70000 y")
 		var tx []Op

@@ -34,7 +34,7 @@ func TestChangesOnRedis(t *testing.T) {
 	g := newGenerator(rnd)
 	g.cmds = slices.DeleteFunc(g.cmds, func(c *Command) bool { return !comparable(c) })
 	changes := int64(0)
-	for range 20 {
+	for range seeds.Rounds(20) {
 		p := newPair(t, Options{})
 		p.apply(0, Limit("proto-max-bulk-len", 1<<20))
 		r.reset(t)
@@ -56,7 +56,7 @@ func TestChangesOnRedis(t *testing.T) {
 			}
 		}
 	}
-	if changes < 1000 {
+	if changes < int64(seeds.Rounds(1000)) {
 		t.Errorf("%d changes in all: too few were compared", changes)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -212,6 +214,9 @@ func dump(ks *keyspace.Keyspace) string {
 			}
 			fmt.Fprintf(&b, "%d %d %q %d %s %s", i, hashslot.Of([]byte(e.Key())), e.Key(), e.ExpireAt(), e.Kind(), e.Encoding())
 			for _, part := range dumpValue(&e.Value) {
+				if len(part) > 1<<16 { // Quoting it would be slow.
+					part = fmt.Sprintf("%d bytes with the hash %x", len(part), xxhash.Sum64String(part))
+				}
 				fmt.Fprintf(&b, " %q", part)
 			}
 			b.WriteByte('\n')

@@ -85,7 +85,10 @@ func replayRecorded(t *testing.T, s *recorded) {
 		if err := m.Apply(step.Index, bytes.Clone(step.Entry), nil); err != nil {
 			t.Fatalf("entry %d, %q: %v", i, step.Entry, err)
 		}
-		if m.Chain() != step.Chain || m.Digest() != step.Digest {
+		// A digest costs far more than an entry. One that is left out would differ later too, unless
+		// the difference is overwritten.
+		digests := !testing.Short() || i%8 == 7
+		if m.Chain() != step.Chain || digests && m.Digest() != step.Digest {
 			t.Fatalf("entry %d has another effect than when it was recorded: %q", i, step.Entry)
 		}
 	}

@@ -177,7 +177,7 @@ func TestWritersConverge(t *testing.T) {
 			return ops
 		}
 		w := newWritersAt(t, levels, append([]Op{Limit("proto-max-bulk-len", 1<<16)}, ops(300)...)...)
-		for round := range 25 {
+		for round := range seeds.Rounds(25) {
 			for range 40 {
 				i := r.IntN(len(w.all))
 				p := w.all[i]

@@ -27,7 +27,7 @@ func idsIn(reply string) (ids []string) {
 
 // TestGroupsInRegions: wherever entries are added and read, with whatever clocks, each region that reads on gets all that nobody has acknowledged, and none twice.
 func TestGroupsInRegions(t *testing.T) {
-	for range 20 {
+	for range seeds.Rounds(20) {
 		r := rand.New(rand.NewPCG(seeds.New(t), 13))
 		w := newWriters(t, 3, Limit("stream-node-max-entries", 4), opOf("XGROUP CREATE x g $ MKSTREAM", 0))
 		w.all[1].now += 30

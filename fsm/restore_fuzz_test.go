@@ -60,8 +60,8 @@ func TestRestoreDamaged(t *testing.T) {
 	payloads := restoreSeeds(t)
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 3))
-	restored := 0
-	for range 1000 {
+	restored, rounds := 0, seeds.Rounds(1000)
+	for range rounds {
 		body := append([]byte(nil), payloads[r.IntN(len(payloads))]...)
 		for range r.IntN(3) {
 			switch i := r.IntN(len(body)); r.IntN(4) {
@@ -80,8 +80,8 @@ func TestRestoreDamaged(t *testing.T) {
 			restored++
 		}
 	}
-	if restored < 150 || restored > 950 {
-		t.Errorf("%d of 1000 payloads were accepted: the damage is of the wrong size", restored)
+	if 100*restored < 15*rounds || 100*restored > 95*rounds {
+		t.Errorf("%d of %d payloads were accepted: the damage is of the wrong size", restored, rounds)
 	}
 }
 

@@ -84,7 +84,7 @@ func disturbLarge(x *writeBench, r *rand.Rand) {
 // machine is disturbed by its snapshots.
 func TestSnapshotOfLarge(t *testing.T) {
 	for _, kind := range []string{"snapshot", "file"} {
-		for round := range 6 {
+		for round := range seeds.Rounds(6) {
 			seed := seeds.New(t)
 			r, r2 := rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 1))
 			x, alone := &writeBench{m: New(plain)}, &writeBench{m: New(plain)}

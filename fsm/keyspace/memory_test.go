@@ -90,7 +90,7 @@ func TestStringsInSlabs(t *testing.T) {
 			t.Fatalf("%d bytes are in use, of which %d are used, %d pieces wait", used, live, waiting)
 		}
 	}
-	for step := range 30000 {
+	for step := range seeds.Rounds(30000) {
 		for range 1 + r.IntN(5) {
 			db := r.IntN(3)
 			d, model := ks.dbs[db], models[db]

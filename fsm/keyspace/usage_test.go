@@ -121,7 +121,7 @@ func TestUsed(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	lim := DefaultLimits()
 	ks := New(3, lim)
-	for step := range 20000 {
+	for step := range seeds.Rounds(20000) {
 		for range 1 + r.IntN(4) {
 			db, key := r.IntN(3), fmt.Appendf(nil, "k%d", r.IntN(300))
 			slot := uint16(key[len(key)-1] % 3)

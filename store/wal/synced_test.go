@@ -87,6 +87,9 @@ func TestFlippedBits(t *testing.T) {
 					continue
 				}
 				for bit := range 8 * len(d.dir[name].cache) {
+					if testing.Short() && bit%3 != 0 { // That still changes every byte.
+						continue
+					}
 					flipped := d.flip(name, bit)
 					err := x.now.compareOn(flipped)
 					var damage *DamageError

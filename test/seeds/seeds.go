@@ -39,6 +39,15 @@ func New(t testing.TB) uint64 {
 	return seed
 }
 
+// Rounds returns the number of rounds of a long randomized test: a third under -short, and otherwise
+// all.
+func Rounds(all int) int {
+	if testing.Short() {
+		return (all + 2) / 3
+	}
+	return all
+}
+
 func fixed(name string) uint64 {
 	asked.Lock()
 	defer asked.Unlock()
