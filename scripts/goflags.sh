@@ -3,11 +3,15 @@
 # them, because Go reuses a compiled package only if the flags are the same.
 #
 # The quick build omits the profile default.pgo, debug information, and inlining in packages whose
-# speed does not matter to tests. The compiler also collects its garbage less often.
+# speed does not matter to tests. The compiler also collects its garbage less often. On a small
+# machine, it uses one thread for each package, which takes less CPU time.
 module=github.com/quorate/quorate
 no_inlining() { printf " '-gcflags=%s=-dwarf=false -l'" "$@"; }
 
-printf %s "-trimpath -pgo=off '-toolexec=env GOGC=400 GOMEMLIMIT=3GiB' -gcflags=all=-dwarf=false"
+runtime="GOGC=off GOMEMLIMIT=2GiB"
+[ "$(getconf _NPROCESSORS_ONLN)" -gt 2 ] || runtime="$runtime GOMAXPROCS=1"
+
+printf %s "-trimpath -pgo=off '-toolexec=env $runtime' -gcflags=all=-dwarf=false"
 no_inlining "$module"
 for dir in admin archive follow manager node/internal node/offline regions sentinel server tool packaging; do
 	no_inlining "$module/$dir/..."
