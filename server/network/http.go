@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/security"
 )
@@ -29,6 +30,7 @@ import (
 // pageListeners holds the open listeners of the HTTP port.
 type pageListeners struct {
 	log   hclog.Logger
+	host  simulated.Host // nil on a real machine
 	serve func(net.Listener)
 
 	mu   sync.Mutex
@@ -45,7 +47,7 @@ func ServePages(wg *sync.WaitGroup, cfg *config.Config, adm *admin.Admin, figure
 		return nil, nil
 	}
 	pages := adm.Pages(admin.PagesOptions{Figures: figures, Users: users, TLS: certificates, Logger: log.Named("pages")})
-	l := &pageListeners{log: log, open: map[string]net.Listener{}, serve: func(one net.Listener) {
+	l := &pageListeners{log: log, host: simulated.At(s.DataPath()), open: map[string]net.Listener{}, serve: func(one net.Listener) {
 		wg.Add(1)
 		// Owned by the caller, through wg. Stops when pages or the listener closes.
 		go func() {
@@ -114,7 +116,7 @@ func (l *pageListeners) add(addr string) error {
 	if l.open[addr] != nil {
 		return nil
 	}
-	one, err := net.Listen(networkOf(addr), addr)
+	one, err := listenOn(l.host, addr)
 	if err != nil {
 		return err
 	}

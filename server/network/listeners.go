@@ -85,7 +85,7 @@ func (l *Listeners) add(wanted []place) (added []place, err error) {
 			continue
 		}
 		addr := strings.TrimPrefix(a.addr, "-")
-		opened, err := l.listen(addr)
+		opened, err := listenOn(l.host, addr)
 		switch {
 		case err == nil:
 			l.tcp[a] = opened
@@ -98,9 +98,10 @@ func (l *Listeners) add(wanted []place) (added []place, err error) {
 	return added, nil
 }
 
-func (l *Listeners) listen(addr string) (net.Listener, error) {
-	if l.host != nil {
-		return l.host.Listen(addr)
+// listenOn opens a TCP port on a simulated host, or on the real machine if host is nil.
+func listenOn(host simulated.Host, addr string) (net.Listener, error) {
+	if host != nil {
+		return host.Listen(addr)
 	}
 	return net.Listen(networkOf(addr), addr)
 }

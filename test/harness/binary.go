@@ -56,8 +56,18 @@ func CheapKeys() error { return os.Setenv(keycost.Cheap, "yes") }
 
 // SmallSegments makes the servers that this test program starts use log segments of 4 MiB. Filling
 // the usual ones with zeros costs more than the rest of a short test. It affects only builds with
-// hooks.
-func SmallSegments() error { return os.Setenv("QUORATE_FAULT_SEGMENT", "4194304") }
+// hooks, and does nothing after UsualSegments.
+func SmallSegments() error {
+	if _, chosen := os.LookupEnv(segmentEnv); chosen {
+		return nil
+	}
+	return os.Setenv(segmentEnv, "4194304")
+}
+
+// UsualSegments keeps log segments at their usual size, for tests that depend on it.
+func UsualSegments() error { return os.Setenv(segmentEnv, "") }
+
+const segmentEnv = "QUORATE_FAULT_SEGMENT"
 
 // Binary returns the server to test: Hooked in tests with the tag hooks, else as users have it, if QUORATE_BIN doesn't name one.
 func Binary() (string, error) {

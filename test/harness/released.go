@@ -21,8 +21,20 @@ const (
 // ErrNoHistory is returned by Released where git or the commit isn't there.
 var ErrNoHistory = errors.New("cannot build an earlier release: use a clone with the full git history")
 
-// Released returns the program of the first release, built from the history once.
-var Released = sync.OnceValues(func() (string, error) { return ReleasedAt(FirstRelease) })
+// Released returns the program of the first release, built from the history once. If
+// QUORATE_FIRST_RELEASE is "skip", it fails as if there were no history, so that its tests skip.
+var Released = sync.OnceValues(func() (string, error) {
+	if os.Getenv("QUORATE_FIRST_RELEASE") == "skip" {
+		return "", leftOut{ErrNoHistory}
+	}
+	return ReleasedAt(FirstRelease)
+})
+
+// leftOut gives the error that it wraps the text of a deliberate omission.
+type leftOut struct{ cause error }
+
+func (leftOut) Error() string   { return "the first release is left to .ci/full" }
+func (e leftOut) Unwrap() error { return e.cause }
 
 // ReleasedAt returns the program of a release, built from the history if it isn't there yet.
 func ReleasedAt(commit string) (string, error) {

@@ -8,7 +8,8 @@
 // without the tag hooks runs the same tests on real processes, so both forms stay available.
 //
 // A test needs real processes if it pauses a server, sets a server's environment, measures a
-// process, or uses another program, a Unix socket, HTTP or a library's own connections.
+// process, or uses another program, a Unix socket or a library's own connections. Simulated servers
+// also omit the tasks that belong to a whole process, such as linking vector sets.
 package simulation
 
 import (

@@ -17,10 +17,19 @@ import (
 // onPlainTopologies runs a test in simulated time on one node, at a follower of three, and on four
 // shards. The test gets the node to send its commands to, and another node if there is one.
 func onPlainTopologies(t *testing.T, test func(t *testing.T, c *harness.Cluster, node, other int)) {
+	onPlainServers(t, simulation.Run, test)
+}
+
+// onPlainProcesses is like onPlainTopologies, with real processes.
+func onPlainProcesses(t *testing.T, test func(t *testing.T, c *harness.Cluster, node, other int)) {
+	onPlainServers(t, func(t *testing.T, test func(t *testing.T)) { test(t) }, test)
+}
+
+func onPlainServers(t *testing.T, within func(*testing.T, func(*testing.T)), test func(t *testing.T, c *harness.Cluster, node, other int)) {
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			simulation.Run(t, test)
+			within(t, test)
 		})
 	}
 	run("one node", func(t *testing.T) { test(t, e2e.StartStandalone(t), 0, 0) })

@@ -33,7 +33,7 @@ var vectorSetSteps = [][2]string{
 }
 
 func TestVectorSets(t *testing.T) {
-	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, other int) {
+	onPlainProcesses(t, func(t *testing.T, c *harness.Cluster, node, other int) {
 		conn := e2e.DialNode(t, c, node)
 		e2e.Pipelined(t, c.Addr(node), 2000, func(i int) []string {
 			return strings.Fields(fmt.Sprintf("VADD v{a} VALUES 3 %d %d 30 %[1]d,%[2]d NOQUANT EF 40", i/50, i%50))
@@ -102,7 +102,7 @@ func TestVectorSetGraphSurvivesRestart(t *testing.T) {
 
 // TestOnlyUnstoredSearchesUseTheGraph tells a scan from a search by the errors of a poor graph.
 func TestOnlyUnstoredSearchesUseTheGraph(t *testing.T) {
-	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+	onPlainProcesses(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
 		conn, random := e2e.DialNode(t, c, node), e2e.NewRand(t)
 		point := func() []string { return strings.Fields("VALUES 32 " + strings.Trim(fmt.Sprint(random.Perm(32)), "[]")) }
 		e2e.Pipelined(t, c.Addr(node), 2000, func(i int) []string {
