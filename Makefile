@@ -6,7 +6,17 @@ MODULE := github.com/quorate/quorate
 export CGO_ENABLED := 0
 # With -trimpath, all checkouts on a machine share their compiled packages.
 export GOFLAGS := $(filter-out -trimpath,$(GOFLAGS)) -trimpath
-# This tag enables store/fault and internal/planted, and overwrites freed memory. Tests only.
+# QUORATE_PLANTED='TEXT' builds the tests and their servers with that planted bug; see test/catch.
+ifdef QUORATE_PLANTED
+ifeq ($(findstring -overlay=,$(GOFLAGS)),)
+OVERLAY := $(shell $(GO) run ./test/catch -overlay)
+ifeq ($(OVERLAY),)
+$(error cannot plant the bug "$(QUORATE_PLANTED)")
+endif
+export GOFLAGS := $(GOFLAGS) '-overlay=$(OVERLAY)'
+endif
+endif
+# This tag enables fault points, knobs and simulated servers, and overwrites freed memory. Tests only.
 HOOKS := -tags=hooks
 
 # There are two builds, which share no compiled packages. "make build", packages, images and
@@ -15,7 +25,7 @@ HOOKS := -tags=hooks
 # compile again only those packages of this module that depend on HOOKS. They omit version control
 # information, which needs git.
 ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
-test test-all servertests unittests racebuild racetests catch vet lint linter: export GOFLAGS := $(GOFLAGS) \
+test test-all servertests unittests racebuild racetests catch mutate vet lint linter: export GOFLAGS := $(GOFLAGS) \
 	-buildvcs=false $(shell scripts/goflags.sh)
 endif
 
@@ -59,31 +69,39 @@ upgrade: build ## test upgrades from earlier releases and rollbacks under load, 
 	$(GO) test ./test/clients -run Upgrade -timeout 30m -v -count=1
 	$(GO) test ./test/databases -run TestFromRelease -databases.release -timeout 30m -v -count=1
 
-# Unit tests are all packages outside test/, and the quick ones inside it. Every other package in
-# test/ belongs to test-all, so a new package is tested without being listed here. So does
-# packaging/linux, which downloads and builds the program that makes the packages.
-QUICK := $(addprefix $(MODULE)/test/,arch docs poll ports runner seeds wire)
-# The slowest packages come first, so that they do not finish last.
-UNITS = ./fsm ./node ./transport ./store/... $(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...)) $(QUICK)
-# Three packages with servers run at a time: one of SEQUENTIAL and two of SERVERS. The end-to-end
-# packages must not overlap (see test/e2e/doc.go). The others in SEQUENTIAL balance the two lists,
-# so that both finish at about the same time.
-SEQUENTIAL := $(addprefix $(MODULE)/test/,e2e/... regions course)
-SERVERS = $(addprefix ./test/,databases console compat compat/conversation compat/sweep jepsen sim) ./packaging/linux \
-	$(filter-out $(QUICK) $(subst /...,%,$(SEQUENTIAL)),$(shell $(GO) list ./test/...))
+# The tests have three tiers, which test/README.md describes: "make test", "make test-all", which is
+# what .ci/run runs, and .ci/full.
+#
+# The first tier has all packages outside test/, and these inside it. The slowest come first, so that
+# they do not finish last.
+QUICK := $(addprefix $(MODULE)/test/,sim arch catch docs poll ports runner seeds wire)
+UNITS = ./fsm ./node ./transport ./store/... $(QUICK) \
+	$(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...))
 # The three-node test of "make test", in test/e2e/cluster.
 FAILOVER := ^TestFailoverTime$$
+# With -short, the long randomized tests run fewer rounds.
+SHORT := -short
+# The packages that are left to .ci/full. .ci/run names those in ALSO that a change concerns.
+FULL := $(addprefix $(MODULE)/test/,bench/% bench console containers course databases examples kubernetes soak)
+# Every other package in test/ belongs to the second tier, so a new one is tested without being
+# listed. Two run at a time: one of SEQUENTIAL, which must not overlap (see test/e2e/doc.go), and one
+# of SERVERS. Those that need the previous release come last.
+SEQUENTIAL := $(addprefix $(MODULE)/test/,e2e/plain e2e/cluster e2e/persistence e2e/operations e2e/... regions)
+SERVERS = $(filter-out $(QUICK) $(FULL) $(subst /...,%,$(SEQUENTIAL)),$(shell $(GO) list ./test/...)) $(ALSO)
+# These tests in test/ are left to .ci/full.
+LONGER := LiesAreFound|GeneratorReaches|RoomForSnapshots|ResetDoesNotEnd|CourseClusterSecure|CourseClusterKilled
+LONGER := $(LONGER)|RestoreLargeOverFailure|RecoverCutOff|RecoverEmpty|TestLoss$$|TestMemoryLimit
+LONGER := $(LONGER)|TestRuns/(append|queue|stream|places|shared)|TestCaptureRuns|TestSearchRun|TestLeaseRun
 # These packages run again with the race detector, except for the CPU-bound tests in ALONE.
 RACED := ./node/... ./store/... ./transport/... ./config/...
 ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|FlippedIdentity|DamagedBolt|Large|Crowd|UnderTraffic|WitnessFiles
-# These tests in test/ are left to the targets catch, e2e and databases.
-LONGER := LiesAreFound|GeneratorReaches|TestQuick|RoomForSnapshots|ResetDoesNotEnd|CourseClusterSecure|CourseClusterKilled|RestoreLargeOverFailure|RecoverCutOff|RecoverEmpty|TestLoss$$
 # CI sets RUNNERFLAGS and EXTRA_TESTFLAGS.
 RUNNER := $(GO) run ./test/runner $(RUNNERFLAGS)
 TESTFLAGS := $(HOOKS) -vet=off -timeout=30m $(EXTRA_TESTFLAGS)
-SERVERFLAGS := $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -parallel=4
+SERVERFLAGS := $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -p=1 -parallel=4
+test servertests: export QUORATE_FIRST_RELEASE = skip
 
-test: formatted ## run gofmt, all unit tests and a three-node failover test; needs only Go and make
+test: formatted ## run gofmt, the unit tests, simulated clusters and a three-node failover; needs only Go and make
 	@$(MAKE) --no-print-directory unittests
 	@echo 'Not part of "make test": go vet, the other tests in test/ and the race detector. "make test-all" adds them.'
 
@@ -100,17 +118,17 @@ failures:
 
 unittests:
 	@mkdir -p bin; echo "Compiling and running the unit tests and the failover test"
-	@$(RUNNER) -record=bin/$@.txt $(TESTFLAGS) -p=4 -parallel=4 $(UNITS) -- $(TESTFLAGS) '-run=$(FAILOVER)' ./test/e2e/cluster
+	@$(RUNNER) -record=bin/$@.txt $(TESTFLAGS) $(SHORT) -p=4 -parallel=4 $(UNITS) -- $(TESTFLAGS) '-run=$(FAILOVER)' ./test/e2e/cluster
 
 servertests:
 	@mkdir -p bin; echo "Compiling and running the tests that start servers"
-	@$(RUNNER) -record=bin/$@.txt -retry $(SERVERFLAGS) -p=1 $(SEQUENTIAL) -- $(SERVERFLAGS) -p=2 $(SERVERS)
+	@$(RUNNER) -record=bin/$@.txt -retry $(SERVERFLAGS) $(SEQUENTIAL) -- $(SERVERFLAGS) $(SERVERS)
 
 # Compiles the packages of racetests, without linking or running them.
 racebuild:
 	@CGO_ENABLED=1 $(GO) list $(HOOKS) -race -test -export $(RACED) >/dev/null
 
-racetests: export GORACE = suppressions=$(CURDIR)/test/race.txt
+racetests: export GORACE = suppressions=$(CURDIR)/test/race.txt atexit_sleep_ms=0
 # The race detector checks every byte of a new log segment, so these are smaller than usual.
 racetests: export QUORATE_FAULT_SEGMENT = 4194304
 racetests:
@@ -162,6 +180,10 @@ databases: build ## create, change, move and delete managed databases at random 
 catch: ## check that the tests find planted bugs; CATCH_ARGS='-only TEXT' selects some
 	$(GO) test $(HOOKS) ./test/compat ./test/catch -run 'LiesAreFound|GeneratorReaches|TestQuick' -timeout 30m
 	$(GO) run $(HOOKS) ./test/catch $(CATCH_ARGS)
+
+.PHONY: mutate
+mutate: ## report random changes to the code that no test notices; MUTATE_ARGS='-seed 2'
+	$(GO) run $(HOOKS) ./test/mutate $(MUTATE_ARGS)
 
 e2e: build ## run the long end-to-end tests with real processes and redis-cli
 	$(GO) test -p=1 ./test/e2e/... -e2e.long -timeout 40m -v -count=1

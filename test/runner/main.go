@@ -1,16 +1,16 @@
 // Command runner runs "go test" for the Makefile. It prints a line for each finished package, and
-// ends with a summary of the tests that were skipped, retried or failed.
+// ends with the tests that were skipped, retried or failed, and with the elapsed and CPU time.
 //
 // Usage:
 //
-//	runner [-retry] [-skips=FILE] [-record=FILE] ARGUMENTS [-- ARGUMENTS]...
+//	runner [-retry] [-skips=FILE]... [-record=FILE] ARGUMENTS [-- ARGUMENTS]...
 //
 // Each list of arguments is one "go test" command, and the commands run concurrently. Write flags
 // as -name=value, because every argument without a leading dash is taken to be a package.
 //
 // With -retry, a test runs once more after the others have finished if it marked all its failures
 // with package flaky. Nothing is retried in a package that had a data race, panic or timeout. With
-// -skips, a skipped test that FILE does not list fails the run. With -record, the result and the
+// -skips, a skipped test that no FILE lists fails the run. With -record, the result and the
 // duration of every package and top-level test are written to FILE.
 package main
 
@@ -38,7 +38,7 @@ func main() {
 
 // run executes the command line, and returns an error unless all tests passed.
 func run(args []string, out io.Writer) error {
-	var retry bool
+	var retry, checkSkips bool
 	var skips skipList
 	var record string
 	commands := [][]string{nil}
@@ -47,10 +47,11 @@ func run(args []string, out io.Writer) error {
 		case "-retry":
 			retry = true
 		case "-skips":
-			var err error
-			if skips, err = readSkips(value); err != nil {
+			listed, err := readSkips(value)
+			if err != nil {
 				return err
 			}
+			skips, checkSkips = append(skips, listed...), true
 		case "-record":
 			record = value
 		case "--":
@@ -82,7 +83,7 @@ func run(args []string, out io.Writer) error {
 		}
 	}
 	err := all.summarize(out)
-	if skips != nil {
+	if checkSkips {
 		err = errors.Join(err, skips.check(all))
 	}
 	return err
@@ -127,8 +128,9 @@ func retryFailures(r *report, command []string, out io.Writer) {
 			continue
 		}
 		fmt.Fprintln(out, "retrying", t)
-		only := []string{"-count=1", "-run=^" + regexp.QuoteMeta(t.name) + "$", t.pkg}
-		again := goTest(slices.Concat(flags, only), false, out)
+		only := []string{"-count=1", "-run=^" + regexp.QuoteMeta(t.name) + "$"}
+		// The package comes first, because it would be ignored after a flag that a test defines.
+		again := goTest(slices.Concat([]string{t.pkg}, flags, only), false, out)
 		r.broken = append(r.broken, again.broken...)
 		for _, second := range again.tests {
 			switch {

@@ -59,7 +59,7 @@ func TestRun(t *testing.T) {
 		args, want string // want is a regular expression for the output, the error and the record.
 		ok         bool
 	}{
-		{"-run=Good|Skipped -skips=listed",
+		{"-run=Good|Skipped -skips=listed -skips=other",
 			`Skipped: no such program\n  sample TestSkipped.*sample TestGood pass \d+\.\d\d\n`, true},
 		{"-run=CPU", `1\.8s of CPU\).* of CPU time\n.*sample - pass \S+ 1\.75\n`, true},
 		{"-run=Skipped -skips=other", "\nsample TestSkipped: no such program\n", false},
