@@ -1,0 +1,240 @@
+package dispatch
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/store"
+)
+
+// scripted is a server whose attempts end as a test decides. Each operation has its number as its key.
+//
+// The server may lose a pause at any call that relies on it. Its answers and pins contain the number
+// of their pause, so it can tell if an attempt carries those of an earlier one.
+type scripted struct {
+	t         *testing.T
+	outcome   func() (fsm.Status, error)
+	chance    func() bool // Makes all other decisions. Nil means never.
+	migrating bool        // There is always a newer slot map.
+
+	ops        []scriptedOp
+	effects    []int // The operations that have taken effect, in order.
+	paused     bool
+	pauses     int // The number that have begun.
+	lostPauses int
+}
+
+// scriptedOp is what the server knows about an operation.
+type scriptedOp struct {
+	shard     int
+	needs     *fsm.Wants // What its next attempt must carry.
+	askedKeys bool       // Its last attempt has carried the answers of the current pause.
+	failed    bool       // MayFlush has refused it.
+}
+
+var (
+	wantsKey     = &fsm.Wants{Keys: []fsm.NeededKey{{Key: []byte("k")}}}
+	wantsListing = &fsm.Wants{Questions: []fsm.Question{{Args: [][]byte{[]byte("DBSIZE")}}}}
+	wantsQuery   = &fsm.Wants{Questions: []fsm.Question{{Args: [][]byte{[]byte("#query"), []byte("\x02\x06PUBSUB")}}}}
+
+	errLostPause = errors.New("the pause was lost")
+)
+
+func (s *scripted) sometimes() bool { return s.chance != nil && s.chance() }
+
+// replyOf returns the reply of an operation that has run. Half of them look like a request for a retry.
+func replyOf(n int) string {
+	return []string{fmt.Sprintf(":%d\r\n", n), "-" + fsm.Strayed + "\r\n"}[n%2]
+}
+
+// numberOf returns the number of an operation, which may follow a prefix.
+func numberOf(op *fsm.Op) int {
+	if op.Tx != nil {
+		op = &op.Tx[len(op.Tx)-1]
+	}
+	n, _ := strconv.Atoi(string(op.Args[1])) // pipeline has formatted it.
+	return n
+}
+
+// Run skips the rest of a shard's operations after one that must run again. Other shards continue.
+func (s *scripted) Run(u *fsm.Unit) error {
+	if err := s.usePause(); err != nil {
+		return err
+	}
+	stopped := map[int]bool{}
+	for i := range u.Ops {
+		op, n := &u.Ops[i], numberOf(&u.Ops[i])
+		known := &s.ops[n]
+		if stopped[known.shard] {
+			fsm.Skip(u.Ops[i:i+1], u.Reply)
+			continue
+		}
+		s.checkAttempt(op, known)
+		status, err := s.outcome()
+		if known.needs = s.wants(status); status != fsm.Answered {
+			op.Result, stopped[known.shard] = fsm.Result{Status: status, Wants: known.needs}, true
+			u.Reply.Error("NOT RUN")
+			continue
+		}
+		if op.Result = (fsm.Result{}); op.Tx != nil {
+			u.Reply.Array(len(op.Tx))
+			for range op.Tx[1:] {
+				u.Reply.OK()
+			}
+		}
+		if s.effects = append(s.effects, n); err != nil && len(u.Ops) == 1 {
+			op.Result.Status = fsm.Skipped // It has no meaning after an error.
+			return err
+		}
+		u.Reply.Relay([]byte(replyOf(n)))
+	}
+	return nil
+}
+
+func (s *scripted) wants(status fsm.Status) *fsm.Wants {
+	switch {
+	case status == fsm.NeedsAnswers:
+		return wantsQuery
+	case status != fsm.NeedsKeys:
+		return nil
+	case s.sometimes():
+		return wantsListing
+	}
+	return wantsKey
+}
+
+// checkAttempt requires that an attempt has what the last one lacked, and nothing from an earlier pause.
+func (s *scripted) checkAttempt(op *fsm.Op, known *scriptedOp) {
+	steps := map[string]bool{}
+	for _, step := range op.Tx[:max(len(op.Tx)-1, 0)] {
+		name, pause := step.Cmd.Name, string(step.Args[len(step.Args)-1])
+		if steps[name] = true; (name == "#SEEN" || name == "#PIN") && (!s.paused || pause != strconv.Itoa(s.pauses)) {
+			s.t.Fatalf("%s is from pause %s, but the last one is %d; paused: %v", name, pause, s.pauses, s.paused)
+		}
+	}
+	known.askedKeys = steps["#SEEN"]
+	switch {
+	case known.needs == wantsKey && len(op.Also) != 1, known.needs == wantsListing && !(steps["#SEEN"] && steps["#PIN"]),
+		known.needs == wantsQuery && !steps["#ANSWER"]:
+		s.t.Fatalf("an attempt needs %+v, but has the keys %v and the steps %v", *known.needs, op.Also, steps)
+	}
+}
+
+// usePause returns errLostPause if the pause has ended early.
+func (s *scripted) usePause() error {
+	if !s.paused || !s.sometimes() {
+		return nil
+	}
+	return errLostPause
+}
+
+func (s *scripted) requirePause(what string) {
+	if !s.paused {
+		s.t.Fatalf("%s runs without a pause", what)
+	}
+}
+
+func (s *scripted) RunFlushing(u *fsm.Unit) error {
+	s.requirePause("a flush")
+	return s.Run(u)
+}
+
+func (s *scripted) Pin() ([]fsm.Op, error) {
+	s.requirePause("Pin")
+	return []fsm.Op{fsm.Pin(1, int64(s.pauses))}, s.usePause()
+}
+
+func (s *scripted) Ask(*fsm.Question) ([]fsm.Answer, error) {
+	s.requirePause("Ask")
+	return []fsm.Answer{{Keys: s.pauses}}, s.usePause()
+}
+
+func (s *scripted) Pause() error {
+	if !s.paused {
+		s.paused = true
+		s.pauses++
+	}
+	return nil
+}
+
+// LostPause also excuses the next attempt, which starts again without what the lost pause has supplied.
+func (s *scripted) LostPause(err error) bool {
+	if !errors.Is(err, errLostPause) {
+		return false
+	}
+	s.paused = false
+	s.lostPauses++
+	for i := range s.ops {
+		s.ops[i].needs = nil
+	}
+	return true
+}
+
+func (s *scripted) MayFlush(op *fsm.Op, askedKeys bool) bool {
+	known := &s.ops[numberOf(op)]
+	if askedKeys != known.askedKeys {
+		s.t.Fatalf("askedKeys is %v, which does not describe the last attempt", askedKeys)
+	}
+	known.failed = askedKeys
+	return !askedKeys
+}
+
+func (s *scripted) AwaitMap() bool                                { time.Sleep(15 * time.Millisecond); return s.migrating }
+func (s *scripted) ShareScripts(*fsm.Op) bool                     { return true }
+func (s *scripted) Learn(*fsm.Op, []fsm.NeededKey)                {}
+func (s *scripted) DryRun(fsm.Op, int64) ([]fsm.NeededKey, error) { return nil, nil }
+func (s *scripted) Paused() bool                                  { return s.paused }
+func (s *scripted) Close()                                        { s.paused = false }
+
+// pipeline runs one write in each of the given shards as a session does, and returns their replies.
+func (s *scripted) pipeline(shards ...int) [][]byte {
+	u := &fsm.Unit{Reply: &resp.Writer{Proto: 2}, AnswerQuery: func(*fsm.Query) []byte { return []byte(":0\r\n") }}
+	for i, shard := range shards {
+		s.ops = append(s.ops, scriptedOp{shard: shard})
+		u.Ops = append(u.Ops, fsm.Op{Cmd: fsm.CommandOf("INCR"), Args: [][]byte{[]byte("INCR"), []byte(strconv.Itoa(i))}})
+	}
+	target := Target{Shards: func() Shards { return s }, Refusal: func(_ *fsm.Op, err error) string { return err.Error() }}
+	for ; len(u.Ops) > 0; u.Ops, u.Ran = u.Ops[len(u.Attempted()):], 0 {
+		mark := len(u.Reply.Buf)
+		for i := range s.ops { // The session has dropped the results of those that it sends again.
+			s.ops[i].needs = nil
+		}
+		if err := s.Run(u); err != nil {
+			u.Fail(u.Ops, err.Error())
+		}
+		Complete(u, mark, target)
+	}
+	replies := resp.Split(u.Reply.Buf)
+	failed := slices.DeleteFunc(slices.Clone(replies), func(r []byte) bool { return r[0] != '-' })
+	if len(replies) != len(shards) || len(failed) != u.Reply.Errors || s.paused {
+		s.t.Fatalf("%d operations have the replies %q with %d errors; paused: %v", len(shards), replies, u.Reply.Errors, s.paused)
+	}
+	return replies
+}
+
+// check compares the replies of a pipeline with its effects.
+func (s *scripted) check(replies [][]byte) {
+	got, want := map[int][]int{}, map[int][]int{} // The effects by shard.
+	for _, n := range s.effects {
+		got[s.ops[n].shard] = append(got[s.ops[n].shard], n)
+	}
+	for n, op := range s.ops {
+		allowed := []string{"-NOT RUN\r\n"}
+		if !op.failed {
+			allowed, want[op.shard] = []string{replyOf(n), "-" + store.ErrUncertain.Error() + "\r\n"}, append(want[op.shard], n)
+		}
+		if !slices.Contains(allowed, string(replies[n])) {
+			s.t.Fatalf("the reply of operation %d is not one of %q: %q", n, allowed, replies)
+		}
+	}
+	if !maps.EqualFunc(got, want, slices.Equal) {
+		s.t.Fatalf("the effects by shard are %v instead of %v; replies %q", got, want, replies)
+	}
+}
