@@ -14,7 +14,8 @@ import (
 )
 
 // TestBorrowedOrNot runs random commands and transactions on borrowed keys, of one client or several that go together, and the same on a group
-// that has all keys: replies and values are the same.
+// that has all keys: replies and values are the same. Locked keys often have an expiry, and
+// both shards may restart from a snapshot between any two steps of the protocol.
 func TestBorrowedOrNot(t *testing.T) {
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -41,6 +42,11 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 	}
 	x := newGenerator(r)
 	now := int64(lendingNow)
+	mayRestart := func(g *lendingGroup) {
+		if r.IntN(50) == 0 {
+			g.restart()
+		}
+	}
 	for n := range 300 {
 		now += r.Int64N(200)
 		x.now = now
@@ -63,6 +69,13 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 			units[i] = &Unit{Ops: []Op{op}, Reply: &resp.Writer{Proto: 2}}
 		}
 		keys = slices.DeleteFunc(keys, func(k NeededKey) bool { return hashslot.Of(k.Key) != slot })
+		for _, k := range keys {
+			if r.IntN(2) == 0 {
+				expire := step(t, k.DB, "PEXPIREAT", string(k.Key), fmt.Sprint(now+1+r.Int64N(100_000)))
+				g.apply(now, expire)
+				whole.apply(now, expire)
+			}
+		}
 		tx := txOf(n)
 		tx.Tick = home.lead.KeyLoans.Ticks()
 		for _, group := range groups {
@@ -70,6 +83,7 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 		}
 		home.seed = whole.seed
 		g.apply(now, Lend(&tx, keys, nil))
+		mayRestart(g)
 		loan, ok := g.lead.KeyLoans.Loan(tx.ID, keys)
 		if !ok {
 			t.Fatalf("%v isn't lent", keys)
@@ -84,6 +98,8 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 				ran++
 			}
 		}
+		mayRestart(g)
+		mayRestart(home)
 		number, changed := home.lead.KeyLoans.Owed(tx.ID, 1)
 		g.apply(now, TakeBack(tx.ID, number, changed))
 		home.apply(now, Paid(tx.ID, 1), Tick())
