@@ -84,15 +84,23 @@ func TestRetriedOrNot(t *testing.T) {
 // drawAttempts returns the attempts of one operation. All but the last use foreignKey. They may also
 // run other commands than the last, as a script does that has continued without a key.
 func drawAttempts(x *generator) []Op {
+	command := func() Op {
+		for {
+			// The two shards have different random numbers, and this command lacks the tip for random output.
+			if op := drawComparable(x); op.Cmd.Name != "VRANDMEMBER" {
+				return op
+			}
+		}
+	}
 	commands := func(most int) []Op {
 		ops := make([]Op, x.r.IntN(most+1))
 		for i := range ops {
-			ops[i] = drawComparable(x)
+			ops[i] = command()
 		}
 		return ops
 	}
 	if x.r.IntN(2) == 0 {
-		return []Op{drawComparable(x)}
+		return []Op{command()}
 	}
 	calls, neighbors := commands(4), commands(2)
 	place := x.r.IntN(len(neighbors) + 1)

@@ -11,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -42,15 +43,17 @@ func TestConversations(t *testing.T) {
 	oracle, seed := startOracle(t, *oracleFlag), firstSeed(t)
 	for _, top := range topologies {
 		t.Run(top.name, func(t *testing.T) {
-			runPrograms(t, seed, oracle, func(t *testing.T, knobs []string) *server { return top.start(t, knobs) })
+			runPrograms(t, seed, oracle, top.settingsOf, func(t *testing.T, s mixed.Settings) *server {
+				return top.start(t, s, mixed.Features{Level: s.Level}.Required(0, false)...)
+			})
 		})
 	}
 }
 
 // TestOracleAgainstItself fails if the comparison requires something that Valkey does not fix.
 func TestOracleAgainstItself(t *testing.T) {
-	runPrograms(t, firstSeed(t), startOracle(t, *oracleFlag),
-		func(t *testing.T, _ []string) *server { return startOracle(t, "valkey-server") })
+	runPrograms(t, firstSeed(t), startOracle(t, *oracleFlag), func(uint64) mixed.Settings { return mixed.Settings{} },
+		func(t *testing.T, _ mixed.Settings) *server { return startOracle(t, "valkey-server") })
 }
 
 func firstSeed(t *testing.T) uint64 {
@@ -60,18 +63,31 @@ func firstSeed(t *testing.T) uint64 {
 	return 1 + seeds.New(t)%1e9
 }
 
-// sameLimits is the number of consecutive seeds that run with the same limits, on the same servers.
+// sameLimits is the number of consecutive seeds that run with the same settings, on the same servers.
 const sameLimits = 100
 
 // overflows matches the limits beyond which a node invalidates all keys, which Valkey never does.
 var overflows = regexp.MustCompile(`^(unsent-changes|recent-changes|notification)=`)
 
-func knobsOf(seed uint64) []string {
-	return slices.DeleteFunc(knob.Draw(rand.New(rand.NewPCG(seed/sameLimits, 0)).IntN), overflows.MatchString)
+// settingsOf returns the settings for the program of a seed. Neighboring topologies take turns
+// with the defaults, so that even a short run has both those and low limits.
+func (top topology) settingsOf(seed uint64) mixed.Settings {
+	block, place := seed/sameLimits, uint64(slices.Index(topologies, top))
+	r := rand.New(rand.NewPCG(block, place))
+	var s mixed.Settings
+	for (block+place)%2 == 1 && s.Default() {
+		s = top.drawSettings(r)
+	}
+	s.Knobs = slices.DeleteFunc(s.Knobs, overflows.MatchString)
+	if !s.Has(rules.OrderedMessages) { // The comparison relies on the order of messages and replies.
+		s.Level = rules.OrderedMessages
+	}
+	return s
 }
 
 // runPrograms compares the programs of consecutive seeds, on servers that it gets from start.
-func runPrograms(t *testing.T, first uint64, oracle *server, start func(t *testing.T, knobs []string) *server) {
+func runPrograms(t *testing.T, first uint64, oracle *server, settingsOf func(seed uint64) mixed.Settings,
+	start func(*testing.T, mixed.Settings) *server) {
 	wanted, err := regexp.Compile(*kindFlag)
 	if err != nil {
 		t.Fatalf("-conversation.kind: %v", err)
@@ -92,7 +108,7 @@ func runPrograms(t *testing.T, first uint64, oracle *server, start func(t *testi
 	for before := -1; more() && n > before; {
 		before = n
 		t.Run("limits", func(t *testing.T) {
-			sut := start(t, knobsOf(seed()))
+			sut := start(t, settingsOf(seed()))
 			for block := seed() / sameLimits; more() && seed()/sameLimits == block; n++ {
 				p := generate(seed(), sut.migrating)
 				failures, err := compare(t.Context(), p, sut, oracle)
@@ -101,7 +117,7 @@ func runPrograms(t *testing.T, first uint64, oracle *server, start func(t *testi
 				}
 				for _, f := range slices.DeleteFunc(failures, func(f *failure) bool { return !wanted.MatchString(f.kind) }) {
 					if seedsByKind[f.kind] == nil {
-						t.Error(report(t, name, seed(), p, f, sut, oracle))
+						t.Error(report(t, name, seed(), settingsOf(seed()), p, f, sut, oracle))
 					}
 					seedsByKind[f.kind] = append(seedsByKind[f.kind], seed())
 				}
@@ -121,7 +137,7 @@ func runPrograms(t *testing.T, first uint64, oracle *server, start func(t *testi
 }
 
 // report shrinks a failure and describes how to repeat it.
-func report(t *testing.T, name string, seed uint64, p *program, f *failure, sut, oracle *server) string {
+func report(t *testing.T, name string, seed uint64, settings mixed.Settings, p *program, f *failure, sut, oracle *server) string {
 	p, f = shrink(p, f, *shrinkFlag, func(candidate *program) []*failure {
 		failures, err := compare(t.Context(), candidate, sut, oracle)
 		if err != nil {
@@ -129,8 +145,8 @@ func report(t *testing.T, name string, seed uint64, p *program, f *failure, sut,
 		}
 		return failures
 	})
-	return fmt.Sprintf("%s, seed %d: %s\n%s\n%s=%s\nprogram (\"|\" separates the commands of a pipeline):\n"+
+	return fmt.Sprintf("%s, seed %d: %s\n%s\n%v\nprogram (\"|\" separates the commands of a pipeline):\n"+
 		"%srepeat: go test -tags hooks ./test/compat/conversation -run '%s' "+
 		"-conversation.seed %d -conversation.n 1 -conversation.repeat 20",
-		name, seed, f.kind, f.detail, knob.Env, strings.Join(knobsOf(seed), ","), p, name, seed)
+		name, seed, f.kind, f.detail, settings, p, name, seed)
 }

@@ -2,42 +2,50 @@ package conversation
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
 	"github.com/quorate/quorate/test/wire"
 )
 
 var (
 	mixedSeedFlag  = flag.Uint64("mixed.seed", 0, "seed of the first run; without it and -mixed.time, the fixed seeds run")
-	mixedCountFlag = flag.Int("mixed.n", len(topologies), "number of runs")
+	mixedCountFlag = flag.Int("mixed.n", len(fixedMixedSeeds), "number of runs")
 	mixedTimeFlag  = flag.Duration("mixed.time", 0, "run new seeds for this long instead")
 )
 
-// fixedMixedSeeds have all topologies. The last one migrates with the production
-// limits, because low ones need more processor time than other tests leave.
-var fixedMixedSeeds = []uint64{15, 16, 17, 18, 134}
+// mixedTopologies have no entry node, because the programs connect to all nodes. None has a distant
+// node, which needs network namespaces; test/sim/explore draws that.
+var mixedTopologies = []topology{
+	{name: "single", nodes: 1, shards: 1},
+	{name: "three nodes", nodes: 3, shards: 1},
+	{name: "shards", nodes: 3, shards: 4},
+	{name: "migrating", nodes: 3, shards: 4, migrating: true},
+	{name: "replicas", nodes: 3, shards: 1, replicas: true},
+	{name: "replicas and shards", nodes: 3, shards: 4, replicas: true},
+	{name: "cluster", nodes: 3, shards: 4, cluster: true}, // One node leads two shards.
+}
+
+// fixedMixedSeeds are the runs of CI. TestFixedMixedSeeds says what they must cover.
+var fixedMixedSeeds = []uint64{7, 1, 23, 17, 4, 5, 34}
 
 const (
-	mixedPrograms = 200 // In one run.
+	mixedPrograms = 100 // In one run.
 	mixedAtOnce   = 4
-	mixedTime     = 10 * time.Second // No program starts later, so that a stalled server does not take all the time.
+	mixedTime     = 5 * time.Second // No program starts later, so that a stalled server does not take all the time.
 )
-
-var mixedDatabases = []string{"--databases", strconv.Itoa(mixed.Databases(mixedPrograms))}
 
 // TestEveryCommand fails for a command that mixed/commands.txt does not mention.
 func TestEveryCommand(t *testing.T) {
-	addr := topologies[0].start(t, nil).addrs[0]
+	addr := topologies[0].start(t, mixed.Settings{}).addrs[0]
 	list, err := wire.Once(t.Context(), addr, replyTimeout, "COMMAND", "LIST")
 	if err != nil {
 		t.Fatal(err)
@@ -52,9 +60,9 @@ func TestEveryCommand(t *testing.T) {
 }
 
 // TestMixed runs the programs and workloads of package mixed on real processes without faults. A seed
-// selects the topology, the limits, the features and the programs of a run.
+// selects the topology, the settings, the features and the programs of a run.
 func TestMixed(t *testing.T) {
-	valkey := startOracle(t, *oracleFlag, mixedDatabases...)
+	valkey := startOracle(t, *oracleFlag, mixed.Features{AllKeys: true}.Required(mixedPrograms, false)...)
 	seed, start := *mixedSeedFlag, time.Now()
 	if *mixedSeedFlag == 0 && *mixedTimeFlag > 0 {
 		seed = firstSeed(t)
@@ -65,14 +73,7 @@ func TestMixed(t *testing.T) {
 		if *mixedSeedFlag == 0 && *mixedTimeFlag == 0 {
 			seed = fixedMixedSeeds[runs%len(fixedMixedSeeds)]
 		}
-		r := rand.New(rand.NewPCG(seed, 0))
-		run := &mixedRun{seed: seed, top: topologies[seed%uint64(len(topologies))], features: mixed.DrawFeatures(r), knobs: knob.Draw(r.IntN)}
-		run.features.SizeInCounters = run.features.SizeInCounters && run.top.shards > 1
-		run.features.OneShard = run.top.shards <= 1 && !run.top.migrating && *previousFlag == 0
-		run.features.Links = *previousFlag == 0
-		if *previousFlag > 0 { // That release has no knobs, and some must be the same on all replicas.
-			run.knobs = nil
-		}
+		run := newMixedRun(seed)
 		passed := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			units := run.execute(t, valkey)
 			t.Logf("%s: %d units", run.top.name, units[0])
@@ -90,20 +91,51 @@ func TestMixed(t *testing.T) {
 	}
 }
 
+// TestFixedMixedSeeds checks, without starting a server, that the fixed seeds cover each kind of draw.
+func TestFixedMixedSeeds(t *testing.T) {
+	draws := map[string]func(*mixedRun) bool{
+		"default settings":      func(r *mixedRun) bool { return r.Default() },
+		"low limits":            func(r *mixedRun) bool { return len(r.Knobs) > 0 },
+		"a lower feature level": func(r *mixedRun) bool { return r.Level != 0 },
+		"retried scripts":       func(r *mixedRun) bool { return r.top.name == "shards" && r.features.Scripts && r.features.Undeclared },
+	}
+	for _, top := range mixedTopologies {
+		draws["the topology "+top.name] = func(r *mixedRun) bool { return r.top == top }
+	}
+	for name, has := range draws {
+		if !slices.ContainsFunc(fixedMixedSeeds, func(seed uint64) bool { return has(newMixedRun(seed)) }) {
+			t.Errorf("no fixed seed has %s", name)
+		}
+	}
+	for _, seed := range fixedMixedSeeds {
+		if r := newMixedRun(seed); r.Sharded && len(r.Knobs) > 0 {
+			t.Errorf("seed %d has shards and low limits, which need more CPU time than a busy machine has", seed)
+		}
+	}
+}
+
 // mixedRun is one seed of TestMixed.
 type mixedRun struct {
 	seed     uint64
 	top      topology
 	features mixed.Features
-	knobs    []string
+	mixed.Deployment
 
 	mu       sync.Mutex
 	findings []*mixed.Finding
 }
 
+func newMixedRun(seed uint64) *mixedRun {
+	r, top := rand.New(rand.NewPCG(seed, 0)), mixedTopologies[seed%uint64(len(mixedTopologies))]
+	f := mixed.DrawFeatures(r)
+	f.OneShard, f.Links = top.shards == 1 && *previousFlag == 0, !top.cluster && *previousFlag == 0
+	d := mixed.Deployment{Settings: top.drawSettings(r), Sharded: top.shards > 1, Cluster: top.cluster, Replicas: top.replicas}
+	return &mixedRun{seed: seed, top: top, features: d.Limit(f), Deployment: d}
+}
+
 func (r *mixedRun) String() string {
-	return fmt.Sprintf("topology %s, features %+v\n%s=%s\nrepeat: make mixed MIXED_ARGS='-mixed.seed=%d -mixed.n=1 -mixed.time=0'",
-		r.top.name, r.features, knob.Env, strings.Join(r.knobs, ","), r.seed)
+	return fmt.Sprintf("topology %s, features %+v\n%v\nrepeat: make mixed MIXED_ARGS='-mixed.seed=%d -mixed.n=1 -mixed.time=0'",
+		r.top.name, r.features, r.Settings, r.seed)
 }
 
 func (r *mixedRun) report(f *mixed.Finding) {
@@ -116,16 +148,20 @@ func (r *mixedRun) report(f *mixed.Finding) {
 func (r *mixedRun) execute(t *testing.T, valkey *server) [3]int {
 	portable := r.features // For every other program, and for the setup of Valkey.
 	portable.Portable, portable.Documents, portable.NoSwaps = true, false, r.features.Documents
-	s := setUp(t, r.top.start(t, r.knobs, mixedDatabases...), r.features)
-	single := setUp(t, topologies[0].start(t, r.knobs, mixedDatabases...), r.features)
-	foreign := setUp(t, valkey, portable)
-	s.Sharded, s.Moving, foreign.Foreign = r.top.shards > 1, r.top.migrating, true
-	s.SmallBacklog = knob.CaptureBacklog.In(r.knobs)
+	s := connect(t, r.top.start(t, r.Settings, r.features.Required(mixedPrograms, r.Cluster)...))
+	single := connect(t, topologies[0].start(t, r.Settings, r.features.Required(mixedPrograms, false)...))
+	foreign := connect(t, valkey)
+	r.Describe(s)
+	s.Moving, foreign.Foreign = r.top.migrating, true
+	_, err := foreign.Ask(valkey.addrs[0], 0, "FLUSHALL")
+	if err := errors.Join(err, s.SetUp(r.features), single.SetUp(r.features), foreign.SetUp(portable)); err != nil {
+		t.Fatal(err)
+	}
 
 	ctx, stop := context.WithCancel(t.Context())
 	load := mixed.NewWorkloads(r.features, r.report)
 	pause := 50 * time.Millisecond
-	if s.Sharded && len(r.knobs) > 0 { // Each cross-shard command then takes many entries, and must not overload the servers.
+	if s.Sharded && len(r.Knobs) > 0 { // Each cross-shard command then takes many entries, and must not overload the servers.
 		pause *= 4
 	}
 	load.Start(ctx, s, pause)
@@ -145,6 +181,9 @@ func (r *mixedRun) execute(t *testing.T, valkey *server) [3]int {
 	stop()
 	load.Wait()
 	load.Finish(s)
+	if r.Cluster {
+		mixed.CheckNodes(s, r.report)
+	}
 	mixed.CheckAll(histories, s, func(p *mixed.Program) *mixed.Server {
 		if p.Portable() {
 			return foreign
@@ -154,20 +193,8 @@ func (r *mixedRun) execute(t *testing.T, valkey *server) [3]int {
 	return mixed.Counts(histories)
 }
 
-// setUp prepares a server for programs with the given features.
-func setUp(t *testing.T, s *server, f mixed.Features) *mixed.Server {
-	t.Helper()
-	m := &mixed.Server{Healthy: true, Addrs: func() []string { return slices.Clone(s.addrs) },
+// connect returns a healthy server for package mixed.
+func connect(t *testing.T, s *server) *mixed.Server {
+	return &mixed.Server{Healthy: true, Addrs: func() []string { return slices.Clone(s.addrs) },
 		Dial: func(addr string) (*wire.Conn, error) { return wire.Dial(t.Context(), addr, 4*replyTimeout) }}
-	for _, command := range append([][]string{{"FLUSHALL"}}, f.Setup()...) {
-		_, err := m.Ask(s.addrs[0], 0, command...)
-		// A shard that gets another primary during a migration may miss the library at first.
-		if command[0] == "FUNCTION" && err != nil && strings.Contains(err.Error(), "-UNCERTAIN") {
-			_, err = m.Ask(s.addrs[0], 0, command...)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	return m
 }

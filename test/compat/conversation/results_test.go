@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -18,10 +19,10 @@ var retryTexts = []string{"WANTS AQAAAWIA", "WANTS more", fsm.Strayed, fsm.Elsew
 // b and c are in different shards if there are four.
 func TestRequestPath(t *testing.T) {
 	for name, start := range map[string]func(t *testing.T) *server{
-		"single": func(t *testing.T) *server { return topologies[0].start(t, nil) },
-		"shards": func(t *testing.T) *server { return topologies[3].start(t, nil) },
+		"single": func(t *testing.T) *server { return topologies[0].start(t, mixed.Settings{}) },
+		"shards": func(t *testing.T) *server { return topologies[3].start(t, mixed.Settings{}) },
 		"region": func(t *testing.T) *server {
-			return topologies[0].start(t, nil, "--quorate-region", "eu", "--quorate-region-secret", "0123456789abcdefgh")
+			return topologies[0].start(t, mixed.Settings{}, "--quorate-region", "eu", "--quorate-region-secret", "0123456789abcdefgh")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

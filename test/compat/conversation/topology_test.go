@@ -3,6 +3,7 @@ package conversation
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"os/exec"
 	"slices"
 	"strings"
@@ -10,16 +11,20 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
 
-// topology describes a Quorate server in plain mode, and the node that most clients connect to.
+// topology describes a Quorate server, and the node that most clients connect to.
 type topology struct {
 	name          string
 	nodes, shards int
-	entry         string // the quorate_role of the entry node, if there are several nodes
+	entry         string // the quorate_role of the entry node, if it matters
 	migrating     bool
+	replicas      bool // All nodes but the first are read-only replicas.
+	cluster       bool
 }
 
 var topologies = []topology{
@@ -40,13 +45,53 @@ func startOracle(t *testing.T, program string, args ...string) *server {
 	return &server{addrs: c.Addrs()}
 }
 
-// start starts the nodes, which run until the test ends. knobs has settings of package knob.
-func (top topology) start(t *testing.T, knobs []string, args ...string) *server {
+// drawSettings returns settings that suit the topology and the flags.
+func (top topology) drawSettings(r *rand.Rand) mixed.Settings {
+	s := mixed.DrawSettings(r, top.cluster)
+	if top.shards > 1 && !s.Has(rules.OrderedUnits) { // Before, several shards did not keep the order of a pipeline.
+		s.Level = rules.OrderedUnits
+	}
+	if *previousFlag > 0 { // That release has other knobs, and some must be the same on all replicas.
+		s.Knobs, s.Level = nil, 0
+	}
+	if len(s.Knobs) > 0 {
+		// Low limits multiply the syncs and the CPU time of a command. On a real disk and a busy
+		// machine, that would cause timeouts and elections although nothing has failed.
+		s.Set("appendfsync", "no")
+		s.Directives = append(s.Directives, harness.Patient...)
+	}
+	return s
+}
+
+// withReplicas is a server in plain mode whose nodes, except for the first, are read-only replicas.
+type withReplicas struct{ harness.Quorate }
+
+func (k withReplicas) Args(addrs []string, i int, dir string) []string {
+	args := k.Quorate.Args(addrs, i, dir)
+	if host, port, _ := strings.Cut(addrs[0], ":"); i > 0 {
+		args = append(args, "--replicaof", host, port)
+	}
+	return args
+}
+
+func (withReplicas) Ready(ctx context.Context, addr string) error {
+	_, err := wire.Once(ctx, addr, replyTimeout, "GET", "probe")
+	return err
+}
+
+// start starts the nodes, which run until the test ends.
+func (top topology) start(t *testing.T, settings mixed.Settings, args ...string) *server {
 	t.Helper()
-	// The long node timeout prevents elections on a busy machine. No test here needs durability.
-	args = slices.Concat(harness.Patient, []string{"--appendfsync", "no"}, args)
-	kind := harness.Quorate{Plain: top.nodes > 1}
-	o := harness.Options{Kind: kind, Nodes: top.nodes, Loopback: true, Args: args, Env: []string{knob.Env + "=" + strings.Join(knobs, ",")}}
+	binary, err := harness.Binary() // Naming it keeps the harness from shortening the timeouts.
+	if err != nil {
+		t.Fatal(err)
+	}
+	kind := harness.Quorate{Plain: top.nodes > 1 && !top.cluster, Cluster: top.cluster}
+	o := harness.Options{Kind: kind, Binary: binary, Nodes: top.nodes, Loopback: true, Args: slices.Concat(settings.Directives, args),
+		Env: []string{knob.Env + "=" + strings.Join(settings.Knobs, ",")}}
+	if top.replicas {
+		o.Kind = withReplicas{kind}
+	}
 	upgrades := *previousFlag > 0 && top.nodes > 1
 	if upgrades {
 		o.Binary = harness.Previous(t)
@@ -61,7 +106,7 @@ func (top topology) start(t *testing.T, knobs []string, args ...string) *server 
 		}
 	}
 	s := &server{addrs: c.Addrs(), sharded: top.shards > 1, migrating: top.migrating}
-	if top.nodes > 1 {
+	if top.entry != "" {
 		s.addrs = entryFirst(t, s.addrs, top.entry)
 	}
 	if s.sharded && *placementFlag != "" {

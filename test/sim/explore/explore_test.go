@@ -19,6 +19,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/keycost"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
@@ -34,12 +35,13 @@ var (
 	keepFlag    = flag.Bool("explore.keep-going", false, "continue after a failure, and report each kind once")
 	shrinkFlag  = flag.Duration("explore.shrink", 0, "time for removing faults and knobs from a failing plan")
 	limitFlag   = flag.Duration("explore.limit", 3*time.Minute, "real time after which a run counts as hung")
+	profileFlag = flag.String("explore.profile", "", "directory in which to write a CPU profile of each run")
 	logsFlag    = flag.String("explore.logs", "", "directory in which to keep the logs of failed runs")
 )
 
-// fixedSeeds are the plans that run by default. They include storms, production limits, cluster mode,
-// a witness and two regions. Choose them again after a change to NewPlan.
-var fixedSeeds = []uint64{3, 4, 5, 6, 9, 14, 15, 18, 22, 28, 36, 50}
+// fixedSeeds are the plans that run by default. TestFixedSeeds says what they must cover. Prefer
+// cheap ones; "go test -v" prints the CPU time of each.
+var fixedSeeds = []uint64{9, 10, 12, 16, 19, 20, 38, 42, 50, 52, 55, 389}
 
 // planEnv names the directory of a run in its child process.
 const planEnv = "QUORATE_EXPLORE_DIR"
@@ -147,9 +149,15 @@ func execute(t *testing.T, p *Plan) (r Result) {
 	if cover := flag.Lookup("test.gocoverdir").Value.String(); cover != "" {
 		child.Args = append(child.Args, "-test.gocoverdir="+cover)
 	}
-	child.Env = append(os.Environ(), planEnv+"="+dir, knob.Env+"="+strings.Join(p.Knobs, ","), "GOMAXPROCS=1")
+	if *profileFlag != "" {
+		child.Args = append(child.Args, "-test.cpuprofile="+filepath.Join(*profileFlag, fmt.Sprint(t.Name(), p.Seed, ".pprof")))
+	}
+	child.Env = append(os.Environ(), planEnv+"="+dir, knob.Env+"="+strings.Join(p.Knobs, ","), keycost.Cheap+"=yes", "GOMAXPROCS=1")
 	child.Cancel = func() error { return child.Process.Signal(syscall.SIGQUIT) } // It prints its stacks.
 	output, status := child.CombinedOutput()
+	if state := child.ProcessState; state != nil && *timeFlag == 0 {
+		t.Logf("seed %d: %v of CPU time", p.Seed, (state.UserTime() + state.SystemTime()).Round(100*time.Millisecond))
+	}
 	if err := readJSON(filepath.Join(dir, "result.json"), &r); err != nil || status != nil && !r.Leaked {
 		r.Findings = append(r.Findings, &mixed.Finding{Kind: "the process crashes or hangs", Detail: fmt.Sprintf("%v\n%.2000s", status, culprits(output))})
 	}

@@ -66,8 +66,8 @@ func (l *appliedLogs) lastIndex(id groupID) uint64 {
 }
 
 // converged returns an error unless a region is idle, and all of its replicas have applied all
-// entries. With digests, it also compares their data.
-func (w *world) converged(region int, digests bool) error {
+// entries.
+func (w *world) converged(region int) error {
 	members, newest := w.members(region), w.newestMap(region)
 	states, libraries := map[uint32]string{}, map[uint64]bool{}
 	for _, m := range members {
@@ -92,7 +92,7 @@ func (w *world) converged(region int, digests bool) error {
 			}
 		}
 		for id, g := range n.Groups() {
-			state, err := idleState(g, w.logs.lastIndex(groupID{region, id}), digests)
+			state, err := idleState(g, w.logs.lastIndex(groupID{region, id}))
 			state += fmt.Sprint(", members ", g.Members())
 			if other, ok := states[id]; ok && err == nil && other != state {
 				err = fmt.Errorf("its state is %s, but another replica's is %s", state, other)
@@ -112,7 +112,7 @@ func (w *world) converged(region int, digests bool) error {
 }
 
 // idleState describes a replica that has applied the entry last, and on which nothing is pending.
-func idleState(g *store.Group, last uint64, digest bool) (state string, err error) {
+func idleState(g *store.Group, last uint64) (state string, err error) {
 	g.View(func(m *fsm.Machine) {
 		writeBacks := 0
 		m.KeyLoans.Debts(func(fsm.Debt, uint64) { writeBacks++ })
@@ -121,8 +121,6 @@ func idleState(g *store.Group, last uint64, digest bool) (state string, err erro
 			err = fmt.Errorf("it has applied %d of %d entries", m.Index(), last)
 		case m.KeyLoans.Open() > 0 || writeBacks > 0:
 			err = fmt.Errorf("%d locks and %d write-backs are left", m.KeyLoans.Open(), writeBacks)
-		case digest:
-			state += fmt.Sprintf(", data %x", m.Digest())
 		}
 	})
 	return state, err

@@ -31,7 +31,7 @@ var singleOutages = []string{"crash", "restart", "isolation", "hung disk", "outa
 // outageKinds returns those kinds, and others in which nodes refuse renewals while their shards are
 // healthy.
 func outageKinds() []kind {
-	forwards := func(t Topology) bool { return t.Nodes > 1 && !t.Cluster && t.Secondary == 0 }
+	forwards := func(t Topology) bool { return t.Nodes > 1 && !t.Cluster && !t.Replicas && t.Secondary == 0 }
 	return append(slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool { return !slices.Contains(singleOutages, k.name) }),
 		kind{name: "long pause", run: strike.pauseWrites},
 		kind{name: "late listeners", run: func(s strike) { s.delayListeners(nil, 2*leaseTTL) }},
@@ -56,7 +56,7 @@ func drawOutages(r *rand.Rand, t Topology) []Fault {
 // checkLeases runs the plan's outages. The servers must have converged.
 func (w *world) checkLeases() {
 	for _, f := range w.plan.Outages {
-		if !w.renewThrough(f) || !w.awaitConvergence(false) {
+		if !w.renewThrough(f) || !w.awaitConvergence() {
 			return
 		}
 	}
@@ -116,7 +116,7 @@ func (w *world) acquireLeases(m *machine, name string) (leases []*heldLease) {
 		leases = nil
 		for _, tag := range []string{"{a}", "{b}", "{c}", "{d}"} {
 			key := fmt.Sprint(tag, name, began.UnixMilli())
-			r, err := w.server(m.region).Ask(m.addr(), 0, "LEASE", "ACQUIRE", key, name, milliseconds(leaseTTL))
+			r, err := w.askPrimary(m, "LEASE", "ACQUIRE", key, name, milliseconds(leaseTTL))
 			if err != nil {
 				return err
 			}

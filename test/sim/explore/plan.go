@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
 )
 
@@ -16,13 +17,12 @@ import (
 type Plan struct {
 	Seed uint64
 	Topology
-	Directives []string // Further options of each server.
-	Knobs      []string // See package knob.
-	Features   mixed.Features
-	Rounds     int // The servers must converge after the faults of each.
-	Faults     []Fault
-	Drill      bool   // See drill.go.
-	Lasting    *Fault // It starts when the others end, and is in force while progress is checked.
+	mixed.Settings
+	Features mixed.Features
+	Rounds   int // The servers must converge after the faults of each.
+	Faults   []Fault
+	Drill    bool   // See drill.go.
+	Lasting  *Fault // It starts when the others end, and is in force while progress is checked.
 
 	Outages []Fault // They follow the rounds one at a time, while leases are held.
 }
@@ -32,6 +32,8 @@ type Topology struct {
 	Nodes, Shards int
 	Cluster       bool
 	Witness       bool          // The last node is one.
+	Replicas      bool          // All nodes but the first are read-only replicas.
+	Distant       bool          // The last node of the primary region is far from all others.
 	Secondary     int           // The number of nodes in a secondary region.
 	Link, Disk    time.Duration // The usual time for a packet, and for a write.
 }
@@ -39,6 +41,9 @@ type Topology struct {
 const (
 	faultPeriod = 40 * time.Second // The virtual time in which the faults of a single round start.
 	stormRounds = 15
+	quietPeriod = 4 * time.Second // The length of a storm's round without faults.
+
+	distantLink = 50 * time.Millisecond // In each direction.
 
 	overlappingLink = 300 * time.Microsecond // Just slow enough that a primary has several entries in flight.
 )
@@ -47,24 +52,22 @@ func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choic
 
 // NewPlan returns the plan for a seed.
 func NewPlan(seed uint64) *Plan {
-	// Knobs and features have their own streams, so that adding one does not change the faults of a seed.
+	// Settings and features have their own streams, so that adding one does not change the faults of a seed.
 	stream := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, n)) }
 	r := stream(0)
-	p := &Plan{Seed: seed, Rounds: 1, Topology: drawTopology(r), Knobs: knob.Draw(stream(1).IntN), Features: mixed.DrawFeatures(stream(2))}
-	if r.IntN(2) == 0 && len(p.Knobs) == 0 {
+	p := &Plan{Seed: seed, Rounds: 1, Topology: drawTopology(r), Features: mixed.DrawFeatures(stream(2))}
+	p.Settings = mixed.DrawSettings(stream(1), p.Cluster)
+	if !p.Has(rules.OrderedUnits) { // Before, several shards did not keep the order of a pipeline.
+		p.Shards = 1
+	}
+	if r.IntN(4) == 0 && len(p.Knobs) == 0 {
 		p.Features.LargestValue = 100_000
 	}
 	if len(p.Knobs) > 0 { // They multiply the round trips and syncs of a command, which must not overload the servers.
 		p.Link, p.Disk = min(p.Link, overlappingLink), min(p.Disk, overlappingLink)
 	}
-	p.Features.NoSwaps = p.Secondary > 0
-	if f := &p.Features; p.Cluster { // There, these concern one node.
-		f.AllKeys, f.SizeInCounters, f.Cached, f.Tracking, f.NoKeyless = false, false, false, false, true
-	}
-	for _, directive := range []string{"--quorate-pipeline-order strict", "--quorate-read-lease 200", "--cluster-node-timeout 3000"} {
-		if r.IntN(3) == 0 {
-			p.Directives = append(p.Directives, strings.Fields(directive)...)
-		}
+	if r.IntN(3) == 0 && !p.Default() { // Nodes are then marked as failed before most faults end.
+		p.Set("cluster-node-timeout", "3000")
 	}
 	switch style := r.IntN(10); {
 	case style < 5 && p.Nodes == 3 && p.Secondary == 0:
@@ -72,34 +75,55 @@ func NewPlan(seed uint64) *Plan {
 	case style < 8:
 		p.drawFaults(r)
 	}
-	p.Features.SizeInCounters = p.Features.SizeInCounters && p.sharded()
-	p.Outages = drawOutages(stream(3), p.Topology)
+	// With low limits, a cross-shard transaction takes so many round trips that distance overloads its keys.
+	p.Distant = p.Distant && (len(p.Knobs) == 0 || !p.sharded())
+	p.Features = p.deployment().Limit(p.Features)
+	if p.Has(rules.Leases) {
+		p.Outages = drawOutages(stream(3), p.Topology)
+	}
 	return p
+}
+
+func (p *Plan) deployment() mixed.Deployment {
+	return mixed.Deployment{Settings: p.Settings, Sharded: p.sharded(), Cluster: p.Cluster, Replicas: p.Replicas, Regions: p.Secondary > 0}
+}
+
+// has reports whether a kind of fault occurs in the rounds.
+func (p *Plan) has(kind string) bool {
+	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == kind })
+}
+
+// quiet reports whether a round has no faults.
+func (p *Plan) quiet(round int) bool {
+	return !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Round == round })
 }
 
 // sharded reports whether the servers have several shards at some time.
 func (p *Plan) sharded() bool {
-	return p.Shards > 1 || p.Cluster || slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == "migration" })
+	return p.Shards > 1 || p.Cluster || p.has("migration")
 }
 
 func drawTopology(r *rand.Rand) Topology {
 	t := Topology{Nodes: pick(r, 1, 3, 3, 3, 3, 3, 3, 5), Shards: pick(r, 1, 1, 2, 4, 4),
 		Link: pick[time.Duration](r, 50, 50, 1000, 5000) * time.Microsecond, Disk: pick[time.Duration](r, 100, 1000, 5000) * time.Microsecond}
 	switch r.IntN(8) {
-	case 0:
+	case 0: // With four shards, a node leads two of them from the start.
 		t.Cluster, t.Nodes = true, 3
 	case 1:
 		t.Witness, t.Nodes, t.Shards = true, 3, 1
 	case 2:
 		t.Secondary, t.Nodes = pick(r, 1, 3), min(t.Nodes, 3)
+	case 3:
+		t.Replicas, t.Nodes = true, 3
 	}
+	t.Distant = r.IntN(5) == 0 && t.Nodes > 1
 	return t
 }
 
 // kindsFor returns the names of the kinds of fault that apply to the topology and pass a test.
 func (p *Plan) kindsFor(test func(kind) bool) (names []string) {
 	for _, k := range kinds {
-		if (k.applies == nil || k.applies(p.Topology)) && test(k) {
+		if (k.applies == nil || k.applies(p.Topology)) && (k.name != "migration" || p.Has(rules.OrderedUnits)) && test(k) {
 			names = append(names, k.name)
 		}
 	}
@@ -133,11 +157,14 @@ func (p *Plan) drawFaults(r *rand.Rand) {
 	}
 }
 
-// drawStorm schedules many short rounds. Elections are quick and the workloads light, so a storm
-// tries far more combinations than other plans do.
+// drawStorm schedules many short rounds. The workloads are light, so a storm tries far more
+// combinations than other plans do. Some rounds have no faults, because recovery copies whole replicas
+// and slots, and thus repairs what ordinary replication may have got wrong.
 func (p *Plan) drawStorm(r *rand.Rand) {
 	p.Rounds, p.Shards, p.Features.Documents = stormRounds, min(p.Shards, pick(r, 1, 1, 2)), false
-	p.Directives = append(p.Directives, "--cluster-node-timeout", "1000") // The last value counts.
+	if !p.Default() { // The faults are short, and should still cause elections.
+		p.Set("cluster-node-timeout", "1000")
+	}
 	// Unless all limits keep their production values, lower most. A round writes too little to reach the others.
 	for lowered := len(p.Knobs) > 0; lowered && len(p.Knobs) < len(knob.Ranges)*3/5; {
 		p.Knobs = knob.Draw(r.IntN)
@@ -146,6 +173,9 @@ func (p *Plan) drawStorm(r *rand.Rand) {
 		p.Rounds /= 3
 	}
 	for round := range p.Rounds {
+		if r.IntN(5) == 0 {
+			continue
+		}
 		for _, f := range pick(r, p.drawPileUp, p.drawChase, p.drawChase)(r) {
 			f.Round = round
 			p.Faults = append(p.Faults, f)
@@ -190,15 +220,16 @@ func (p *Plan) drawChase(r *rand.Rand) (faults []Fault) {
 	return faults
 }
 
-// healthy reports whether clients must see no refusal and no unknown outcome.
-func (p *Plan) healthy() bool {
-	return p.Lasting == nil && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" && f.Kind != "new libraries" })
+// healthy reports whether clients must see no refusal and no unknown outcome up to the end of a round.
+func (p *Plan) healthy(round int) bool {
+	return p.Lasting == nil && !slices.ContainsFunc(p.Faults, func(f Fault) bool {
+		return f.Round <= round && f.Kind != "snapshot" && f.Kind != "new libraries"
+	})
 }
 
 func (p *Plan) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d\n  topology: %+v %s\n  features: %+v\n  %s=%s\n", p.Seed, p.Topology,
-		strings.Join(p.Directives, " "), p.Features, knob.Env, strings.Join(p.Knobs, ","))
+	fmt.Fprintf(&b, "seed %d\n  topology: %+v\n  features: %+v\n  settings: %v\n", p.Seed, p.Topology, p.Features, p.Settings)
 	for _, f := range p.Faults {
 		fmt.Fprintf(&b, "  in round %d at %v for %v: %v\n", f.Round, f.At, f.For, f)
 	}

@@ -2,6 +2,7 @@ package explore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
 	"github.com/quorate/quorate/transport/peer/simnet"
 )
@@ -93,23 +95,38 @@ func (w *world) start() error {
 		}
 	}
 	time.Sleep(10 * time.Second) // Primaries move to their preferred nodes.
-	for _, command := range w.plan.Features.Setup() {
-		for _, region := range []int{primaryRegion, oracleRegion} {
-			if err := w.ask(w.in(region)[0], command...); err != nil {
-				return err
-			}
+	if err := w.checkLevel(); err != nil {
+		return err
+	}
+	for _, region := range []int{primaryRegion, oracleRegion} {
+		if err := w.server(region).SetUp(w.plan.Features); err != nil {
+			return err
 		}
 	}
 	if err := w.ask(w.in(primaryRegion)[0], "SET", ballastKey, "a value that no client reads"); err != nil {
 		return err
 	}
-	return await(convergenceBound, func() error { return w.converged(primaryRegion, false) })
+	return await(convergenceBound, func() error { return w.converged(primaryRegion) })
 }
 
-// write writes a key in each shard through a machine.
+// checkLevel returns an error unless the servers run at the feature level of the plan.
+func (w *world) checkLevel() error {
+	for _, m := range w.in(primaryRegion, secondaryRegion, oracleRegion) {
+		if got, want := m.node().Level(), cmp.Or(w.plan.Level, rules.Newest); got != want {
+			return fmt.Errorf("%s has feature level %d instead of %d", m.name, got, want)
+		}
+	}
+	return nil
+}
+
+// write writes a key in each shard through a machine. A read-only replica must read it instead.
 func (w *world) write(m *machine) error {
 	for _, tag := range []string{"{a}", "{b}", "{c}", "{d}"} {
-		if err := w.ask(m, "SET", tag+"probe", strings.Repeat("x", 2*min(w.plan.Features.LargestValue, 10_000))); err != nil {
+		_, err := w.askPrimary(m, "SET", tag+"probe", strings.Repeat("x", 2*min(w.plan.Features.LargestValue, 10_000)))
+		if err == nil && w.plan.Replicas {
+			err = w.ask(m, "STRLEN", tag+"probe")
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -136,7 +153,10 @@ func (w *world) test() {
 		}
 		load.Wait()
 		load.programs.Wait()
-		converged = w.awaitConvergence(round == w.plan.Rounds-1)
+		converged = w.awaitConvergence() && w.compareData()
+		if converged && w.plan.Cluster {
+			mixed.CheckNodes(w.server(primaryRegion), w.report)
+		}
 	}
 	histories := slices.DeleteFunc(load.histories[:], func(h *mixed.History) bool { return h == nil })
 	w.result.Units = mixed.Counts(histories)
@@ -149,31 +169,12 @@ func (w *world) test() {
 	}
 }
 
-// awaitConvergence reports whether all regions converge and then accept writes at every node. With
-// digests, it also compares the data of the replicas.
-func (w *world) awaitConvergence(digests bool) bool {
+// awaitConvergence reports whether all regions converge and then accept writes at every node.
+func (w *world) awaitConvergence() bool {
 	for _, region := range w.regions() {
-		check := func(limit time.Duration, try func() error) bool {
-			err := await(limit, try)
-			if err == nil {
-				return true
-			}
-			f := &mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region),
-				Detail: err.Error(), Context: commonestStack()}
-			w.report(f)
-			return f.Known() != "" // After a known fault, the other checks must still pass.
-		}
-		ok := check(convergenceBound, func() error { return w.converged(region, false) })
-		if ok && digests {
-			ok = check(w.repairBound(), func() error {
-				time.Sleep(time.Second) // Digests are expensive.
-				// The comparisons of the servers add entries, which must not hide a lasting difference.
-				_ = await(time.Second, func() error { return w.converged(region, false) })
-				return w.converged(region, true)
-			})
-		}
+		ok := w.require(notConverged, region, convergenceBound, func() error { return w.converged(region) })
 		for _, m := range w.members(region) {
-			ok = ok && check(progressBound, func() error { return w.write(m) })
+			ok = ok && w.require(notConverged, region, progressBound, func() error { return w.write(m) })
 		}
 		if !ok {
 			return false
@@ -181,6 +182,43 @@ func (w *world) awaitConvergence(digests bool) bool {
 	}
 	w.note("converged")
 	return true
+}
+
+const notConverged = "healthy nodes do not converge"
+
+// compareData reports whether all replicas and regions come to have the same keys, values and expiry
+// times. The clients must have stopped.
+func (w *world) compareData() bool {
+	slowly := func(compare func() error) func() error { // Each attempt reads all data.
+		return func() error {
+			time.Sleep(time.Second)
+			return compare()
+		}
+	}
+	for _, region := range w.regions() {
+		if !w.require("replicas have different data", region, w.repairBound(), slowly(func() error {
+			// The comparisons of the servers add entries, which must not hide a lasting difference.
+			if err := await(time.Second, func() error { return w.converged(region) }); err != nil {
+				return err
+			}
+			return w.compareReplicas(region)
+		})) {
+			return false
+		}
+	}
+	return w.plan.Secondary == 0 || w.require("the secondary region differs", secondaryRegion, progressBound, slowly(w.compareRegions))
+}
+
+// require reports a finding unless try succeeds within the limit. It returns whether the run can go on,
+// which it also does after a known fault.
+func (w *world) require(kind string, region int, limit time.Duration, try func() error) bool {
+	err := await(limit, try)
+	if err == nil {
+		return true
+	}
+	f := &mixed.Finding{Kind: kind, Subject: fmt.Sprint("region ", region), Detail: err.Error(), Context: commonestStack()}
+	w.report(f)
+	return f.Known() != ""
 }
 
 // repairBound is the time within which idle replicas must have the same data.
@@ -196,15 +234,14 @@ func (w *world) startClients(ctx context.Context, load *workload, round int) {
 	servers := map[int]*mixed.Server{}
 	for _, region := range w.regions() {
 		s := w.server(region)
-		s.Healthy, s.Moving = w.plan.healthy(), !w.plan.healthy()
+		s.Healthy, s.Moving = w.plan.healthy(round), !w.plan.healthy(round)
 		if w.plan.Rounds == 1 {
 			s.LongWait = replyTimeout * 3 / 4
 		}
 		if s.Secondary && knob.RegionHeld.In(w.plan.Knobs) {
 			s.Healthy = false // Documented: a region with a full buffer may show a part of a transaction.
 		}
-		s.Pause, s.SmallBacklog = 600*time.Millisecond, knob.CaptureBacklog.In(w.plan.Knobs)
-		s.Recovered, servers[region] = w.recovered, s
+		s.Pause, s.Recovered, servers[region] = 600*time.Millisecond, w.recovered, s
 		load.Start(ctx, s, 400*time.Millisecond)
 	}
 	s := servers[primaryRegion]
@@ -250,6 +287,8 @@ func (w *world) injectAll(round int) {
 	}
 	if w.plan.Rounds == 1 {
 		time.Sleep(faultPeriod)
+	} else if w.plan.quiet(round) {
+		time.Sleep(quietPeriod)
 	}
 	faults.Wait()
 }
@@ -267,7 +306,7 @@ func (w *world) stir() {
 // checkProgress breaks one node, and requires that the others accept writes, also in a secondary region.
 func (w *world) checkProgress(f Fault) {
 	if w.loses.Load() { // Until it votes again, a node that has lost data is broken too.
-		if time.Sleep(progressBound / 4); !w.awaitConvergence(true) {
+		if time.Sleep(progressBound / 4); !w.awaitConvergence() || !w.compareData() {
 			return
 		}
 		time.Sleep(progressBound / 4) // A replica that has just been rebuilt does not vote at once.
@@ -327,14 +366,14 @@ func (w *world) checkHistories(load *workload, histories []*mixed.History) {
 	load.Finish(s)
 	for _, h := range histories {
 		if w.plan.Secondary > 0 {
-			w.compareRegions(h)
+			w.compareReads(h)
 		}
 	}
 	mixed.CheckAll(histories, s, func(*mixed.Program) *mixed.Server { return oracle }, w.report)
 }
 
-// compareRegions requires that a program's data reaches the secondary region.
-func (w *world) compareRegions(h *mixed.History) {
+// compareReads requires that clients of the secondary region can read a program's data.
+func (w *world) compareReads(h *mixed.History) {
 	err := await(10*time.Second, func() error {
 		want, err := w.server(primaryRegion).Data(h.Program)
 		if err != nil {

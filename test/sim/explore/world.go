@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -133,8 +133,12 @@ func (w *world) add(region int) *machine {
 	m := &machine{hardware: &hardware{w: w.site, name: hostName(region, i), region: region, args: w.directives(region, i)}}
 	m.dir = filepath.Join(w.dir, m.name+"-0")
 	for _, other := range w.in(primaryRegion, secondaryRegion) {
-		w.net.SetDelay(m.name, other.name, w.plan.Link, w.plan.Link/2)
-		w.net.SetDelay(other.name, m.name, w.plan.Link, w.plan.Link/2)
+		delay := w.plan.Link
+		if far := hostName(primaryRegion, w.plan.Nodes-1); w.plan.Distant && (m.name == far || other.name == far) {
+			delay = distantLink
+		}
+		w.net.SetDelay(m.name, other.name, delay, w.plan.Link/2)
+		w.net.SetDelay(other.name, m.name, delay, w.plan.Link/2)
 	}
 	if w.plan.Seed%2 == 0 { // Replies then fill the socket while the client is still sending.
 		w.net.SetBuffer(m.name, clientHost, 256+w.plan.Features.LargestValue/4)
@@ -146,44 +150,10 @@ func (w *world) add(region int) *machine {
 	return m
 }
 
-// directives returns the configuration of the ith server of a region.
-func (w *world) directives(region, i int) []string {
-	p, databases := w.plan, strconv.Itoa(mixed.Databases(programs))
-	args := []string{"--port", "6379", "--quorate-metrics-port", "0", "--protected-mode", "no", "--save", "",
-		"--databases", databases, "--quorate-compare-every", "20"}
-	if region == oracleRegion {
-		return args
-	}
-	if p.Rounds == 1 { // Deriving the key at each of a storm's restarts would be slow.
-		args = append(args, "--masterauth", "secret of the nodes")
-	}
-	args = slices.Concat(args, p.Directives, []string{"--quorate-initial-groups", strconv.Itoa(p.Shards)})
-	if size := w.size(region); size > 1 && (!p.Cluster || i < size) {
-		args = append(args, "--quorate-initial-nodes")
-		for k := range size {
-			args = append(args, hostName(region, k)+":6379")
-		}
-	}
-	if p.Cluster {
-		args = append(args, "--cluster-enabled", "yes", "--cluster-databases", databases, "--quorate-cross-slot", "yes",
-			"--quorate-replica-reads", "linearizable")
-	}
-	if p.Witness && i == p.Nodes-1 {
-		args = append(args, "--quorate-witness", "yes")
-	}
-	if p.Secondary > 0 {
-		args = append(args, "--quorate-region", fmt.Sprint("r", region), "--quorate-region-secret", "secret of the regions")
-	}
-	if region == secondaryRegion {
-		args = append(args, "--quorate-region-of", hostName(primaryRegion, 0)+":6379")
-	}
-	return args
-}
-
 // server returns a region as its clients see it.
 func (w *world) server(region int) *mixed.Server {
-	return &mixed.Server{
-		Sharded: w.plan.sharded() && region != oracleRegion, Cluster: w.plan.Cluster && region != oracleRegion, Secondary: region == secondaryRegion,
+	s := &mixed.Server{
+		Secondary: region == secondaryRegion,
 		Addrs: func() (addrs []string) {
 			for _, m := range w.members(region) {
 				addrs = append(addrs, m.addr())
@@ -198,6 +168,10 @@ func (w *world) server(region int) *mixed.Server {
 			return wire.NewConn(c, replyTimeout), nil
 		},
 	}
+	if region != oracleRegion {
+		w.plan.deployment().Describe(s)
+	}
+	return s
 }
 
 // recovered reports whether the last fault ended at least answerBound ago.
@@ -209,6 +183,19 @@ func (w *world) recovered() bool {
 func (w *world) ask(m *machine, args ...string) error {
 	_, err := w.server(m.region).Ask(m.addr(), 0, args...)
 	return err
+}
+
+// askPrimary sends a write to a machine. If that is a read-only replica, it tries the others, as a
+// client does that looks for the primary.
+func (w *world) askPrimary(m *machine, args ...string) (r wire.Reply, err error) {
+	for _, to := range append([]*machine{m}, w.members(m.region)...) {
+		r, err = w.server(m.region).Ask(to.addr(), 0, args...)
+		refused := r.IsError() && strings.HasPrefix(string(r.Str), "READONLY ")
+		if err == nil || to == m && !(refused && w.plan.Replicas) {
+			break
+		}
+	}
+	return r, err
 }
 
 // await calls try until it succeeds, and returns its last error if the time is up first.

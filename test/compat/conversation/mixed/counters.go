@@ -19,6 +19,7 @@ import (
 // before it began. It is safe for concurrent use.
 type counters struct {
 	features Features
+	keys     []string
 	found    func(*Finding)
 
 	mu       sync.Mutex
@@ -30,11 +31,15 @@ type counters struct {
 	sized, sizedDone atomic.Int64 // The numbers of writes with DBSIZE that were sent, and that succeeded.
 }
 
-var counterKeys = []string{"{a}counter", "{b}counter", "{c}counter"}
+func (f Features) counterKeys() []string { return f.together("{a}counter", "{b}counter", "{c}counter") }
+
+// counterExpiry is the expiry time of the counters, if they have one. They are locked more often than
+// any other key, so they show best whether a lock keeps it.
+const counterExpiry = "4102444800123"
 
 // each returns a command for each counter.
-func each(name string) (calls []call) {
-	for _, key := range counterKeys {
+func (c *counters) each(name string) (calls []call) {
+	for _, key := range c.keys {
 		calls = append(calls, call{args: []string{name, key}})
 	}
 	return calls
@@ -43,21 +48,21 @@ func each(name string) (calls []call) {
 // access returns a random way to run a command on all counters at once.
 func (c *counters) access(r *rand.Rand, name string) unit {
 	if !c.features.Scripts || r.IntN(2) == 0 {
-		u := unit{multi: true, calls: each(name)}
+		u := unit{multi: true, calls: c.each(name)}
 		if c.features.SizeInCounters && name == "INCR" && r.IntN(10) == 0 {
 			u.calls = slices.Insert(u.calls, 1, call{args: []string{"DBSIZE"}})
 		}
 		return u
 	}
-	declared := counterKeys
+	declared := c.keys
 	if c.features.Undeclared {
-		declared = counterKeys[r.IntN(len(counterKeys)):]
+		declared = c.keys[r.IntN(len(c.keys)):]
 	}
 	args := slices.Concat([]string{"EVAL", scriptBody, strconv.Itoa(len(declared))}, declared)
 	if name == "GET" {
 		args[0] = "EVAL_RO"
 	}
-	for _, inner := range each(name) {
+	for _, inner := range c.each(name) {
 		args = append(append(args, "2"), inner.args...)
 	}
 	return unit{calls: []call{{args: args}}}
@@ -72,7 +77,7 @@ func (c *counters) write(ctx context.Context, s *Server, node int, pause time.Du
 			depth = 3
 		}
 		least := c.expect(int64(depth))
-		if len(u.calls) > len(counterKeys) {
+		if len(u.calls) > len(c.keys) {
 			c.sized.Add(1)
 		}
 		commands := u.commands()
@@ -92,7 +97,7 @@ func (c *counters) write(ctx context.Context, s *Server, node int, pause time.Du
 // written checks the reply to a write that was sent when the counters had reached least.
 func (c *counters) written(u unit, last wire.Reply, least int64) {
 	if last.IsAggregate() && !refusedInScript(last) {
-		if len(last.Elems) > len(counterKeys) {
+		if len(last.Elems) > len(c.keys) {
 			last.Elems = slices.Delete(last.Elems, 1, 2) // The reply of DBSIZE.
 			if !slices.ContainsFunc(last.Elems, wire.Reply.IsError) {
 				c.sizedDone.Add(1)
@@ -110,19 +115,21 @@ func (c *counters) read(ctx context.Context, s *Server, node int, pause time.Dur
 	r := rand.New(rand.NewPCG(uint64(node), 3))
 	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
 		u := c.access(r, "GET")
-		if keys := [][]string{counterKeys, {pick(r, counterKeys...)}}[r.IntN(2)]; r.IntN(3) > 0 {
+		if keys := [][]string{c.keys, {pick(r, c.keys...)}}[r.IntN(2)]; r.IntN(3) > 0 {
 			u = unit{calls: []call{{args: append([]string{"MGET"}, keys...)}}}
 		}
 		least, commands := c.expect(0), u.commands()
-		if s.Cluster && node > 0 { // The server must have linearizable replica reads.
+		// By default, replicas may lag, each by its own amount. One client is enough to try them.
+		stale := s.StaleReplicas && node == 1
+		if stale || s.Cluster && !s.StaleReplicas && node > 0 {
 			commands = slices.Insert(commands, 0, []string{"READONLY"})
 		}
 		replies, err := exchange(conn, commands)
 		if s.failed("a read of the counters", replies, err, c.found); err != nil {
 			return nil
 		}
-		if last := replies[len(replies)-1]; last.IsAggregate() && (!s.Secondary || s.Healthy) {
-			c.observe(u, last, least, !s.Secondary)
+		if last := replies[len(replies)-1]; last.IsAggregate() && (!s.Secondary || s.Healthy) && (!stale || c.features.OneSlot) {
+			c.observe(u, last, least, !s.Secondary && !stale)
 		}
 		return replies
 	})
@@ -180,12 +187,17 @@ func (c *counters) report(kind string, u unit, format string, args ...any) {
 
 // finish reads the counters once more, on a server that must be healthy.
 func (c *counters) finish(s *Server) {
-	u := unit{calls: []call{{args: append([]string{"MGET"}, counterKeys...)}}}
+	u := unit{calls: []call{{args: append([]string{"MGET"}, c.keys...)}}}
 	c.idle = true
 	least := c.expect(0)
 	if r, err := s.Ask(s.addr(0), 0, u.calls[0].args...); err != nil {
 		c.report("data cannot be read", u, "%v", err)
 	} else {
 		c.observe(u, r, least, true)
+	}
+	for _, key := range c.keys {
+		if r, err := s.Ask(s.addr(0), 0, "PEXPIRETIME", key); c.features.Expiry && string(r.Str) != counterExpiry {
+			c.found(&Finding{Kind: "a key has lost its expiry time", Subject: key, Detail: fmt.Sprintf("%q, error %v", r.Raw, err)})
+		}
 	}
 }

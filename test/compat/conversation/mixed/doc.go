@@ -11,5 +11,6 @@
 // at any later time, so no reply after it could be compared until the faults have ended.
 //
 // [Workloads] run beside the programs, and check what concurrent clients see.
-// known.go lists the faults that are found but not yet fixed.
+// [DrawSettings] draws the configuration of the servers, and [Deployment.Limit] adapts the programs
+// to it. known.go lists the faults that are found but not yet fixed.
 package mixed

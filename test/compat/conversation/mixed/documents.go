@@ -19,7 +19,8 @@ import (
 // are 1, 2, 3 and so on, whichever writes were lost. A query must return a version that is no lower
 // than any that was known before it began. A capture or a subscriber must get each version once.
 type documents struct {
-	report func(*Finding)
+	features Features
+	report   func(*Finding)
 
 	mu        sync.Mutex
 	least     versions // The highest that a client has seen.
@@ -90,6 +91,9 @@ func (d *documents) bounds() (least, possible versions) {
 func (d *documents) write(ctx context.Context, s *Server, node int, pause time.Duration, largest int) {
 	s.client(ctx, node, pause, func(c *wire.Conn) []wire.Reply {
 		chosen := rand.Perm(len(documentKeys))[:1+rand.N(2)]
+		if d.features.OneSlot && len(chosen) > 1 {
+			chosen[1] = chosen[0] ^ 1 // It has the same tag.
+		}
 		args := []string{"EVAL", updateBody, strconv.Itoa(2 * len(chosen))}
 		for _, prefix := range []string{"", seriesPrefix} {
 			for _, i := range chosen {

@@ -1,10 +1,14 @@
 package mixed
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
 )
 
 // Features selects what the programs on one server may use. Each program uses a random subset.
@@ -26,6 +30,11 @@ type Features struct {
 	OneShard  bool // The server never has several shards.
 	NoSwaps   bool // The server refuses SWAPDB.
 	Portable  bool // Only commands that Valkey has too, and answers in the same way.
+	OneSlot   bool // The keys of a command or transaction must share a slot, as in Redis Cluster.
+	Replicas  bool // All nodes but the first are read-only replicas.
+	DefaultDB bool // Programs share database 0 with the workloads, instead of database 1.
+
+	Level rules.Level // Only commands and options of this feature level, unless it is 0.
 
 	// These select workloads. Fence also selects one.
 	Documents      bool
@@ -51,16 +60,17 @@ type generator struct {
 	Features
 	p        *Program
 	families []string
-	tags     []string
-	space    string // It follows the tag in each key.
-	swaps    bool   // Whether the server allows SWAPDB.
-	bulky    bool   // Its values are long, and many of its reads return them.
+	tags     []string   // The prefixes of the keys that the next unit may use.
+	slots    [][]string // The possible values of tags. There are several only with OneSlot.
+	space    string     // It follows the tag in each key.
+	swaps    bool       // Whether the server allows SWAPDB.
+	bulky    bool       // Its values are long, and many of its reads return them.
 	serial   int
 	recent   []string // The keys that were named last.
 	retries  []unit   // The earlier units with ONCE.
 }
 
-// Most programs share database 1, and their keys contain their number. Every sixth may use commands
+// Most programs share a database, and their keys contain their number. Every sixth may use commands
 // for all keys, and then has two databases to itself. More databases would slow down snapshots.
 const (
 	sharedDB   = 1
@@ -74,6 +84,9 @@ func Databases(programs int) int { return 2 + 2*(1+(programs-1)/ownDBEvery) }
 func Generate(seed uint64, n int, f Features) *Program {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(n))), Features: f, p: &Program{db: sharedDB},
 		space: strconv.Itoa(n) + ":", swaps: !f.Fence && !f.Documents && !f.NoSwaps}
+	if f.DefaultDB {
+		g.p.db = 0
+	}
 	if g.AllKeys = g.AllKeys && n%ownDBEvery == 0; g.AllKeys {
 		g.p.db = 2 + 2*(n/ownDBEvery)
 	}
@@ -85,11 +98,14 @@ func Generate(seed uint64, n int, f Features) *Program {
 	g.LargestValue >>= pick(g.Rand, 0, 0, 2, 4)
 	g.chooseKeys()
 	g.Links = slices.Contains(g.families, "series") && g.Links && g.chance(60)
-	g.p.keys = append(g.p.keys, g.keptKey())
 	limited := g.chance(20) // For all clients, because the IDs of ONCE belong to a user.
 	for range 1 + g.IntN(3) {
 		resp3 := g.chance(35)
 		g.p.clients = append(g.p.clients, client{g.IntN(60), resp3, resp3 && g.Tracking && g.chance(50), limited})
+	}
+	if g.Replicas { // Only the first client can write, unless there is a failover.
+		g.p.clients[0].node = 0
+		g.p.clients = append(g.p.clients, client{node: 1 + g.IntN(2), limited: limited})
 	}
 	if g.Fence {
 		acquire := []string{"LEASE", "ACQUIRE", g.leaseKey(), "holder", "3600000"}
@@ -98,9 +114,11 @@ func Generate(seed uint64, n int, f Features) *Program {
 	}
 	for _, family := range g.families {
 		var units []unit
-		for _, tag := range g.tags {
-			if g.chance(75) {
-				units = append(units, unit{calls: []call{g.expand(loadCatalog().templates[family][0], tag+g.space+family)}})
+		for _, g.tags = range g.slots {
+			for _, tag := range g.tags {
+				if g.chance(75) {
+					units = append(units, unit{calls: []call{g.expand(loadCatalog().templates[family][0], tag+g.space+family)}})
+				}
 			}
 		}
 		g.add(g.client(), units...)
@@ -118,16 +136,44 @@ func (g *generator) chooseKeys() {
 		if g.bulky || g.chance(35) {
 			family = pick(g.Rand, "string", "string", "list", "hash")
 		}
-		if !slices.Contains(g.families, family) && !(g.Portable && all.templates[family][0].has("+")) {
+		first := all.templates[family][0]
+		if !slices.Contains(g.families, family) && !(g.Portable && first.has("+")) && g.atLevel(first.words) {
 			g.families = append(g.families, family)
 		}
 	}
 	for _, i := range g.Perm(len(tags))[:2+g.IntN(3)] {
-		g.tags = append(g.tags, tags[i])
-		for _, family := range g.families {
-			g.p.keys = append(g.p.keys, tags[i]+g.space+family)
+		if g.tags = append(g.tags, tags[i]); g.OneSlot {
+			g.slots = append(g.slots, []string{tags[i] + "x", tags[i] + "y"})
 		}
 	}
+	if !g.OneSlot {
+		g.slots = [][]string{g.tags}
+	}
+	for _, g.tags = range g.slots {
+		for _, tag := range g.tags {
+			for _, family := range g.families {
+				g.p.keys = append(g.p.keys, tag+g.space+family)
+			}
+		}
+		g.p.keys = append(g.p.keys, g.keptKey())
+	}
+}
+
+// chooseSlot selects the keys of the next units, if they must share a slot.
+func (g *generator) chooseSlot() {
+	if g.OneSlot {
+		g.tags, g.recent = pick(g.Rand, g.slots...), nil
+	}
+}
+
+// atLevel reports whether the feature level has a command and its options.
+func (g *generator) atLevel(words []string) bool {
+	if g.Level == 0 {
+		return true
+	}
+	args := arguments(words)
+	cmd := fsm.CommandNamed(args)
+	return cmd == nil || cmd.CheckLevel(cmd.Name, args, g.Level) == nil
 }
 
 func (g *generator) add(client int, units ...unit) {
@@ -141,12 +187,17 @@ func (g *generator) add(client int, units ...unit) {
 	}
 }
 
-func (g *generator) client() int { return g.IntN(len(g.p.clients)) }
+func (g *generator) client() int {
+	if g.Replicas && g.chance(40) {
+		return 0
+	}
+	return g.IntN(len(g.p.clients))
+}
 
 // action adds one or more steps.
 func (g *generator) action() {
 	client := g.client()
-	switch {
+	switch g.chooseSlot(); {
 	case g.Watch && g.chance(20):
 		g.add(client, unit{calls: []call{{args: []string{"WATCH", g.key(""), g.key("")}[:2+g.IntN(2)]}}})
 		// PFCOUNT conflicts only if it stores its result, which it does not where writes are refused.
@@ -166,11 +217,14 @@ func (g *generator) action() {
 		g.add(client, choose("$other"), g.unit(), g.unit(), choose("$db"))
 	case len(g.retries) > 0 && g.chance(15):
 		g.add(client, pick(g.Rand, g.retries...))
+	case g.Scripts && g.Undeclared && g.chance(15):
+		g.overtake(client)
 	case g.chance(20), g.bulky && g.chance(30):
 		g.add(client, g.reads(2+g.IntN(5))...)
 	default:
 		units := make([]unit, pick(g.Rand, 1, 1, 2, 3, 5))
 		for i := range units {
+			g.chooseSlot()
 			units[i] = g.unit()
 		}
 		g.add(client, units...)
@@ -184,6 +238,9 @@ func (g *generator) action() {
 func (g *generator) reads(n int) []unit {
 	units := make([]unit, n)
 	for i := range units {
+		if i > 0 {
+			g.chooseSlot()
+		}
 		c := g.command("", false)
 		if g.Scripts && g.chance(20) {
 			c = g.script(false, g.Undeclared)
@@ -231,7 +288,7 @@ func (g *generator) wrap(u unit) unit {
 	if !u.writes() {
 		return u
 	}
-	if g.Fence && g.chance(20) && !u.has("*") {
+	if g.Fence && g.chance(20) && !u.has("*") && g.tags[0] == g.slots[0][0] {
 		u.wrapper = []string{"FENCE", g.leaseKey(), "$token"}
 	}
 	if g.Once && g.chance(30) {
@@ -246,9 +303,6 @@ func (g *generator) command(avoid string, mayWrite bool) call {
 	if strings.Contains(avoid, "!") && !g.OneShard {
 		avoid += "^"
 	}
-	if !g.Links {
-		avoid += "&"
-	}
 	for large := g.bulky && !mayWrite && g.chance(60); ; {
 		key, family := g.key(""), anyFamily
 		if g.chance(75) {
@@ -260,14 +314,25 @@ func (g *generator) command(avoid string, mayWrite bool) call {
 		for wanted := g.AllKeys && g.chance(20); wanted && !t.has("*"); {
 			t = pick(g.Rand, loadCatalog().templates[anyFamily]...)
 		}
-		// Documented: a server with a lease, a capture or an index refuses SWAPDB.
-		if t.has("*") && !g.AllKeys || t.has("+") && g.Portable || t.words[0] == "SWAPDB" && !g.swaps {
-			continue
-		}
-		if !strings.ContainsAny(t.marks, avoid) && (mayWrite || !t.write) && (!large || t.has("=")) {
-			return g.expand(t, key)
+		if g.allows(t, avoid) && (mayWrite || !t.write) && (!large || t.has("=")) {
+			if c := g.expand(t, key); g.atLevel(c.args) {
+				return c
+			}
 		}
 	}
+}
+
+// allows reports whether the features permit a template, and it has none of the marks in avoid.
+func (g *generator) allows(t template, avoid string) bool {
+	switch {
+	case t.has("*") && !g.AllKeys, t.has("+") && g.Portable, t.has("&") && !g.Links:
+		return false
+	case t.has("@") && g.OneSlot, t.has("/") && g.Replicas, t.has(":") && g.Level != 0 && !g.Level.Has(rules.ServerQueries):
+		return false
+	case t.words[0] == "SWAPDB" && !g.swaps: // Documented: a server with a lease, a capture or an index refuses it.
+		return false
+	}
+	return !strings.ContainsAny(t.marks, avoid)
 }
 
 // script returns a call of scriptBody. If undeclared is set, it may declare other keys than it uses.
@@ -281,7 +346,7 @@ func (g *generator) script(write, undeclared bool) call {
 		}
 		inner := g.command(avoid, write)
 		c.inner, c.keys = append(c.inner, inner), append(c.keys, inner.keys...)
-		args = slices.Concat(args, []string{strconv.Itoa(len(inner.args))}, inner.args)
+		args = append(args, scriptArguments(inner, undeclared && g.chance(30))...)
 	}
 	if key := g.keptKey(); write && g.chance(15) {
 		c.inner, c.keys = append(c.inner, call{args: []string{"SET", key}, keys: []string{key}, write: true}), append(c.keys, key)
@@ -319,6 +384,9 @@ func (g *generator) forgery() call {
 	return c
 }
 
+// farSeconds is a Unix time in 2100.
+const farSeconds = 4102444800
+
 // expand fills in a template, with key as K.
 func (g *generator) expand(t template, key string) call {
 	other := key
@@ -348,9 +416,9 @@ func (g *generator) expand(t template, key string) call {
 			case "N":
 				arg = g.number()
 			case "$far":
-				arg = "4102444800"
+				arg = fmt.Sprint(farSeconds + g.Int64N(1000))
 			case "$farms":
-				arg = "4102444800000"
+				arg = fmt.Sprintf("%d%03d", farSeconds+g.Int64N(1000), g.IntN(1000))
 			}
 			c.args = append(c.args, arg)
 		}
@@ -376,7 +444,12 @@ func (g *generator) keptKey() string { return g.tags[0] + g.space + keptSuffix }
 
 const keptSuffix = "kept"
 
-func (g *generator) leaseKey() string { return "{c}" + g.space + "lease" }
+func (g *generator) leaseKey() string {
+	if g.OneSlot {
+		return g.slots[0][0] + g.space + "lease"
+	}
+	return "{c}" + g.space + "lease"
+}
 
 func familyOf(key string) string { return key[strings.IndexByte(key, ':')+1:] }
 

@@ -42,7 +42,7 @@ type History struct {
 // refusal matches the errors that docs/clients.md lists as "not executed", and that a fault or a
 // redirect can cause.
 var refusal = regexp.MustCompile(
-	`^(EXECABORT Transaction discarded because of: )?(MOVED|ASK|CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|MISCONF|NOREPLICAS|UNBLOCKED) `)
+	`^(EXECABORT Transaction discarded because of: )?(MOVED|ASK|CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|MISCONF|NOREPLICAS|READONLY|UNBLOCKED) `)
 
 // onceRefusal begins the documented error for a command for all shards inside ONCE.
 const onceRefusal = "ERR ONCE cannot run '"
@@ -52,7 +52,7 @@ func isRefusal(r wire.Reply) bool { return r.IsError() && refusal.Match(r.Str) }
 // refusedInScript reports whether a script's writes were refused. As in Redis, the script continues.
 func refusedInScript(r wire.Reply) bool {
 	return slices.ContainsFunc(r.Elems, func(e wire.Reply) bool {
-		return e.IsError() && (errorCode(e) == "NOREPLICAS" || errorCode(e) == "MISCONF") || refusedInScript(e)
+		return e.IsError() && slices.Contains([]string{"NOREPLICAS", "MISCONF", "READONLY"}, errorCode(e)) || refusedInScript(e)
 	})
 }
 
@@ -70,6 +70,9 @@ func Run(s *Server, p *Program) *History {
 		if p.slow && s.Pause > 0 {
 			time.Sleep(rand.N(s.Pause))
 		}
+		st.units = slices.DeleteFunc(slices.Clone(st.units), func(u unit) bool {
+			return turnedOff(attempt{Server: s, unit: u, atReplica: s.mayRefuse(se.addrs[st.client])})
+		})
 		for redirects := 0; len(st.units) > 0 && redirects < 3; redirects++ {
 			first := len(h.events)
 			if !h.record(se, st) {
@@ -125,6 +128,9 @@ func (h *History) record(s *session, st step) bool {
 		if i < len(replies) {
 			e.replies = replies[i]
 		}
+		if f := s.checkRole(s.addrs[st.client], u, e.replies); f != nil {
+			h.finding = f
+		}
 		if e.outcome = h.classify(s.Server, e.unit, e.replies); e.outcome == unknown {
 			certain = false
 		}
@@ -146,6 +152,9 @@ func (h *History) classify(s *Server, u unit, replies []wire.Reply) outcome {
 		if i := slices.IndexFunc(replies, isRefusal); i >= 0 {
 			last = replies[i]
 		}
+	}
+	if readOnlyReply(last) { // checkRole has decided whether the node may refuse.
+		return refused
 	}
 	if refusedInScript(last) {
 		h.fail(s, "refusal", u.String(), string(last.Raw))

@@ -20,7 +20,7 @@ type Program struct {
 
 // databases returns those in which the program can create keys.
 func (p *Program) databases() []int {
-	if p.db == sharedDB {
+	if p.db <= sharedDB {
 		return []int{p.db}
 	}
 	return []int{p.db, p.db + 1}
@@ -84,6 +84,16 @@ func (u unit) has(mark string) bool {
 // hasScriptAndAllKeys reports whether the unit is a transaction with a script and a command for all keys.
 func (u unit) hasScriptAndAllKeys() bool {
 	return u.multi && u.has("*") && slices.ContainsFunc(u.calls, func(c call) bool { return c.inner != nil })
+}
+
+// hasWritingScript reports whether the unit has a script that calls a write.
+func (u unit) hasWritingScript() bool {
+	return slices.ContainsFunc(u.calls, func(c call) bool { return c.forged != "" || unit{calls: c.inner}.writes() })
+}
+
+// hasScriptForAllKeys reports whether the unit has a script that calls a command such as KEYS.
+func (u unit) hasScriptForAllKeys() bool {
+	return slices.ContainsFunc(u.calls, func(c call) bool { return unit{calls: c.inner}.has("*") })
 }
 
 func (u unit) writes() bool { return u.any(func(c call) bool { return c.write }) }

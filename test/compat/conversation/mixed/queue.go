@@ -15,7 +15,8 @@ import (
 // queue checks blocked clients in database 0. Each job that is pushed must be popped once, unless a
 // pop with an unknown outcome took it. It is safe for concurrent use.
 type queue struct {
-	report func(*Finding)
+	features Features
+	report   func(*Finding)
 
 	mu          sync.Mutex
 	jobs        []job
@@ -27,7 +28,7 @@ type job struct {
 	popped int
 }
 
-var queueKeys = []string{"{a}queue", "{d}queue"}
+func (q *queue) keys() []string { return q.features.together("{a}queue", "{d}queue") }
 
 func outcomeOf(replies []wire.Reply, err error) outcome {
 	switch {
@@ -50,7 +51,7 @@ func (q *queue) push(ctx context.Context, s *Server, node int, pause time.Durati
 	s.client(ctx, node, pause, func(c *wire.Conn) []wire.Reply {
 		var id int
 		q.locked(func() { id, q.jobs = len(q.jobs), append(q.jobs, job{pushed: unknown}) })
-		replies, err := exchange(c, [][]string{{"RPUSH", queueKeys[rand.N(2)], strconv.Itoa(id)}})
+		replies, err := exchange(c, [][]string{{"RPUSH", q.keys()[rand.N(2)], strconv.Itoa(id)}})
 		s.failed("RPUSH", replies, err, q.report)
 		q.locked(func() { q.jobs[id].pushed = outcomeOf(replies, err) })
 		return replies
@@ -60,7 +61,7 @@ func (q *queue) push(ctx context.Context, s *Server, node int, pause time.Durati
 // pop waits for jobs at one node until ctx ends.
 func (q *queue) pop(ctx context.Context, s *Server, node int, pause time.Duration) {
 	s.client(ctx, node, pause, func(c *wire.Conn) []wire.Reply {
-		keys := [][]string{queueKeys, queueKeys[:1], queueKeys[1:]}[rand.N(3)]
+		keys := [][]string{q.keys(), q.keys()[:1], q.keys()[1:]}[rand.N(3)]
 		replies, err := exchange(c, [][]string{append(append([]string{"BLPOP"}, keys...), "2")})
 		s.failed("BLPOP", replies, err, q.report)
 		if outcome := outcomeOf(replies, err); outcome == unknown {
@@ -74,11 +75,11 @@ func (q *queue) pop(ctx context.Context, s *Server, node int, pause time.Duratio
 
 // waitInVain blocks at one node on keys that nobody writes. The wait must last until its timeout.
 func (q *queue) waitInVain(s *Server, node int) {
-	keys, began := []string{"{b}nothing", "{c}nothing"}[rand.N(2):], time.Now()
+	keys, began := q.features.together("{b}nothing", "{c}nothing")[rand.N(2):], time.Now()
 	r, err := s.Ask(s.addr(node), 0, slices.Concat([]string{"BLPOP"}, keys, []string{fmt.Sprint(s.LongWait.Seconds())})...)
 	if err == nil && (!r.Null || time.Since(began) < s.LongWait-time.Millisecond) {
 		q.report(&Finding{Kind: "a wait ends early", Detail: time.Since(began).String()})
-	} else if err != nil && s.Healthy {
+	} else if err != nil && s.Healthy && !(readOnlyReply(r) && s.mayRefuse(s.addr(node))) {
 		q.report(&Finding{Kind: "unexpected error", Subject: "a long BLPOP", Detail: err.Error(), Context: s.topology()})
 	}
 }
@@ -98,7 +99,7 @@ func (q *queue) take(ids []wire.Reply) {
 
 // finish checks the jobs, on a server that must be healthy.
 func (q *queue) finish(s *Server) {
-	for _, key := range queueKeys {
+	for _, key := range q.keys() {
 		r, err := s.Ask(s.addr(0), 0, "LRANGE", key, "0", "-1")
 		if err != nil {
 			q.report(&Finding{Kind: "data cannot be read", Subject: key, Detail: err.Error()})

@@ -37,7 +37,9 @@ type Server struct {
 	Secondary bool // It is a secondary region.
 	Foreign   bool // It is Valkey, whose error texts differ.
 
-	SmallBacklog bool // The limit for the backlog of a capture is lowered.
+	Replicas      bool // All nodes but the first have started as read-only replicas.
+	StaleReplicas bool // Reads after READONLY may be stale.
+	SmallBacklog  bool // The limit for the backlog of a capture is lowered.
 }
 
 func (s *Server) addr(node int) string {
@@ -60,13 +62,14 @@ type session struct {
 	nonce   string // Makes the IDs of ONCE unique.
 	token   string // Of its lease.
 	conns   []*wire.Conn
+	addrs   []string // Of each connection.
 }
 
 var sessions atomic.Int64
 
 func newSession(s *Server, p *Program) *session {
 	return &session{Server: s, program: p, token: "1", nonce: fmt.Sprint(sessions.Add(1), ":"),
-		conns: make([]*wire.Conn, len(p.clients))}
+		conns: make([]*wire.Conn, len(p.clients)), addrs: make([]string, len(p.clients))}
 }
 
 func (s *session) close() {
@@ -83,7 +86,7 @@ func (s *session) connect(i int, addr string) error {
 		s.conns[i].Close()
 	}
 	c, err := s.Dial(addr)
-	if s.conns[i] = c; err != nil {
+	if s.conns[i], s.addrs[i] = c, addr; err != nil {
 		return err
 	}
 	setup := [][]string{{"SELECT", strconv.Itoa(s.program.db)}, {"CLIENT", "SETNAME", "mixed"}}

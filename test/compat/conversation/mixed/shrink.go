@@ -52,8 +52,14 @@ func (h *History) investigate(f *Finding, s, oracle *Server) *Finding {
 // clear deletes a program's keys.
 func (s *Server) clear(p *Program) error {
 	for _, db := range p.databases() {
-		if _, err := s.Ask(s.addr(0), db, append([]string{"DEL"}, p.keys...)...); err != nil {
-			return err
+		together := len(p.keys)
+		if s.Cluster {
+			together = 1
+		}
+		for keys := range slices.Chunk(p.keys, together) {
+			if _, err := s.Ask(s.addr(0), db, append([]string{"DEL"}, keys...)...); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

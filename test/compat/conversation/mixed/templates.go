@@ -58,15 +58,18 @@ var loadCatalog = sync.OnceValue(func() *catalog {
 })
 
 func parseTemplate(marks string, words []string) template {
-	if strings.Trim(words[0], "~?*!%+=^&") == "" {
+	if strings.Trim(words[0], "~?*!%+=^&@/:") == "" {
 		marks, words = marks+words[0], words[1:]
 	}
-	var args [][]byte
+	cmd := fsm.CommandNamed(arguments(words)) // It is nil for the commands that a session runs itself.
+	return template{marks: marks, words: words, write: cmd != nil && cmd.Write != nil}
+}
+
+func arguments(words []string) (args [][]byte) {
 	for _, word := range words {
 		args = append(args, []byte(word))
 	}
-	cmd := fsm.CommandNamed(args) // It is nil for the commands that a session runs itself.
-	return template{marks: marks, words: words, write: cmd != nil && cmd.Write != nil}
+	return args
 }
 
 // CheckCommands compares commands.txt with the server's commands, which have names such as "GET" and

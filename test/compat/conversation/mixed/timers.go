@@ -14,7 +14,8 @@ import (
 
 // timers checks keys and leases that end with time, in database 0. It is safe for concurrent use.
 type timers struct {
-	report func(*Finding)
+	features Features
+	report   func(*Finding)
 
 	mu        sync.Mutex
 	serial    int
@@ -68,12 +69,12 @@ const lockKey = "{b}lock"
 // hold competes for a lease through one node until ctx ends. Tokens must rise, and a fenced write
 // must never follow one with a higher token.
 func (t *timers) hold(ctx context.Context, s *Server, node int, pause time.Duration) {
-	token := ""
+	token, elsewhere := "", t.features.together(lockKey, "{c}fenced")[1]
 	s.client(ctx, node, pause, func(c *wire.Conn) []wire.Reply {
 		command := []string{"LEASE", "ACQUIRE", lockKey, "holder", "1000", "WAIT", "100"}[:5+2*rand.N(2)]
 		if token != "" {
 			command = strings.Fields(strings.ReplaceAll([]string{
-				"FENCE K T SET {b}fenced T GET", "FENCE K T SET {c}fenced T GET", "FENCE K T ATTACH SET {b}attached T GET",
+				"FENCE K T SET {b}fenced T GET", "FENCE K T SET " + elsewhere + " T GET", "FENCE K T ATTACH SET {b}attached T GET",
 				"LEASE RENEW K T", "LEASE RELEASE K T", "LEASE INFO K",
 			}[rand.N(6)], " K", " "+lockKey))
 			for i, word := range command {

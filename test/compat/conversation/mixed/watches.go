@@ -13,8 +13,13 @@ import (
 
 // watchConflicts slowly watches a few keys at one node, changes one of them, and requires that EXEC
 // aborts, whatever faults have occurred meanwhile. It repeats that until ctx ends.
-func watchConflicts(ctx context.Context, s *Server, node int, pause time.Duration, report func(*Finding)) {
-	key := func() string { return fmt.Sprint(tags[rand.N(len(tags))], "watched", node, ":", rand.N(3)) }
+func watchConflicts(ctx context.Context, s *Server, f Features, node int, pause time.Duration, report func(*Finding)) {
+	usable := tags
+	if f.OneSlot { // The same each time, because the client stays at the node to which it is redirected.
+		usable = tags[node%len(tags):][:1]
+	}
+	tag := func() string { return usable[rand.N(len(usable))] }
+	key := func() string { return fmt.Sprint(tag(), "watched", node, ":", rand.N(3)) }
 	s.client(ctx, node, pause/4, func(c *wire.Conn) []wire.Reply {
 		changed := key()
 		commands := [][]string{{"WATCH", changed}, {"INCR", changed}, {"WATCH", key()}, {"WATCH", key()}}[:2+rand.N(3)]
@@ -32,10 +37,10 @@ func watchConflicts(ctx context.Context, s *Server, node int, pause time.Duratio
 			time.Sleep(rand.N(2 * pause))
 		}
 		if racing {
-			return raceExec(s, c, changed, report)
+			return raceExec(s, c, changed, tag, report)
 		}
 		// Only transactions that must abort write this key. It exposes those whose reply was lost.
-		untouched := tags[rand.N(len(tags))] + "untouched"
+		untouched := tag() + "untouched"
 		if r, err := s.Ask(s.addr(node), 0, "GET", untouched); err == nil && !r.Null {
 			report(&Finding{Kind: "EXEC ignores a conflict", Subject: untouched, Detail: string(r.Raw)})
 		}
@@ -52,8 +57,8 @@ func watchConflicts(ctx context.Context, s *Server, node int, pause time.Duratio
 
 // raceExec runs a transaction while another client changes the watched key and then reads. If that
 // read does not see the transaction, the change came first, and EXEC must abort.
-func raceExec(s *Server, c *wire.Conn, watched string, report func(*Finding)) []wire.Reply {
-	key := func() string { return tags[rand.N(len(tags))] + "guarded by " + watched }
+func raceExec(s *Server, c *wire.Conn, watched string, tag func() string, report func(*Finding)) []wire.Reply {
+	key := func() string { return tag() + "guarded by " + watched }
 	guarded, seen := key(), -1
 	var other sync.WaitGroup
 	other.Go(func() { // Waited for below.

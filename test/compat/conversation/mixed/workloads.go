@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,8 +26,9 @@ type Workloads struct {
 
 // NewWorkloads returns the workloads that the features enable. They call found concurrently.
 func NewWorkloads(f Features, report func(*Finding)) *Workloads {
-	return &Workloads{features: f, report: report, counters: counters{features: f, found: report}, queue: queue{report: report},
-		documents: documents{report: report}, timers: timers{report: report, gone: map[string]bool{}, deadlines: map[string]time.Time{}}}
+	return &Workloads{features: f, report: report, counters: counters{features: f, keys: f.counterKeys(), found: report},
+		queue: queue{features: f, report: report}, documents: documents{features: f, report: report},
+		timers: timers{features: f, report: report, gone: map[string]bool{}, deadlines: map[string]time.Time{}}}
 }
 
 // Start starts clients on each node of a server. They run until ctx ends, and most of them send a
@@ -50,7 +52,7 @@ func (w *Workloads) Start(ctx context.Context, s *Server, pause time.Duration) {
 			run(func() { w.queue.waitInVain(s, node) })
 		}
 		if f.Watch {
-			run(func() { watchConflicts(ctx, s, node, pause, w.report) })
+			run(func() { watchConflicts(ctx, s, f, node, pause, w.report) })
 		}
 		if f.Expiry {
 			run(func() { w.timers.expire(ctx, s, node, pause) })
@@ -76,8 +78,20 @@ func (w *Workloads) Finish(s *Server) {
 	}
 }
 
+// together returns names for keys that one command uses. They start with hash tags. If they must share
+// a slot, all get the tag of the first.
+func (f Features) together(keys ...string) []string {
+	keys = slices.Clone(keys)
+	for i, key := range keys {
+		if tag := keys[0][:len(tags[0])]; f.OneSlot && !strings.HasPrefix(key, tag) {
+			keys[i] = tag + key
+		}
+	}
+	return keys
+}
+
 // client repeats an operation at one node until ctx ends. do returns the replies, or nil if the
-// connection is broken.
+// connection is broken. If a replica refuses a write, the client tries the next node.
 func (s *Server) client(ctx context.Context, node int, pause time.Duration, do func(*wire.Conn) []wire.Reply) {
 	addr := s.addr(node)
 	for ctx.Err() == nil {
@@ -91,6 +105,9 @@ func (s *Server) client(ctx context.Context, node int, pause time.Duration, do f
 			replies := do(c)
 			if i := slices.IndexFunc(replies, func(r wire.Reply) bool { return redirect(r) != "" }); i >= 0 {
 				addr, replies = redirect(replies[i]), nil
+			} else if slices.ContainsFunc(replies, readOnlyReply) {
+				node++
+				addr, replies = s.addr(node), nil
 			}
 			connected = len(replies) > 0
 		}
@@ -116,9 +133,12 @@ func (s *Server) failed(subject string, replies []wire.Reply, err error, report 
 	return last.IsError()
 }
 
-// excuses reports whether a redirect, a fault or a documented limit can explain an error.
+// excuses reports whether a redirect, a replica, a fault or a documented limit can explain an error.
 func (s *Server) excuses(r wire.Reply) bool {
 	timeout := bytes.HasPrefix(r.Str, []byte("Timeout limit was reached")) // A query's word for a silent shard.
 	backlog := s.SmallBacklog && bytes.HasPrefix(r.Str, []byte("TRYAGAIN the backlog of capture"))
+	if readOnlyReply(r) {
+		return s.Replicas
+	}
 	return backlog || s.Cluster && redirect(r) != "" || !s.Healthy && (isRefusal(r) || r.IsError() && (errorCode(r) == "UNCERTAIN" || timeout))
 }
