@@ -129,7 +129,8 @@ func newMixedRun(seed uint64) *mixedRun {
 	r, top := rand.New(rand.NewPCG(seed, 0)), mixedTopologies[seed%uint64(len(mixedTopologies))]
 	f := mixed.DrawFeatures(r)
 	f.OneShard, f.Links = top.shards == 1 && *previousFlag == 0, !top.cluster && *previousFlag == 0
-	d := mixed.Deployment{Settings: top.drawSettings(r), Sharded: top.shards > 1, Cluster: top.cluster, Replicas: top.replicas}
+	d := mixed.Deployment{Settings: top.drawSettings(r), Sharded: top.shards > 1, Migrates: top.migrating,
+		Cluster: top.cluster, Replicas: top.replicas}
 	return &mixedRun{seed: seed, top: top, features: d.Limit(f), Deployment: d}
 }
 

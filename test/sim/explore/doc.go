@@ -19,8 +19,8 @@
 //
 // Throughout, all replicas must apply the same entry at an index, and none may need a repair.
 //
-// Each run is a child process. Runs could share one, as the other simulations do, but limits are fixed for a
-// process, and a panic or a hang must end only its own run.
+// Each run is a child process. Runs could share one, as the other simulations do, but limits are
+// fixed for a process, and a panic or a hang must end only its own run.
 //
 // Go schedules goroutines at random, so a seed repeats its plan but not the exact execution.
 // test/README.md explains how to run the search and how to study a failure.

@@ -46,7 +46,7 @@ func NewDrill(seed uint64) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := &Plan{Seed: seed, Drill: true, Topology: Topology{Nodes: pick(r, 3, 3, 5), Shards: pick(r, 1, 4),
 		Cluster: seed%3 == 0, Link: pick[time.Duration](r, 50, 1000, 25_000) * time.Microsecond, Disk: time.Millisecond}}
-	p.Features.DefaultDB = true
+	p.Features = p.deployment().Limit(p.Features)
 	if r.IntN(3) == 0 { // A lease delays a failover, which must still meet its bound.
 		p.Set("quorate-read-lease", "200")
 	}

@@ -41,7 +41,7 @@ var (
 
 // fixedSeeds are the plans that run by default. TestFixedSeeds says what they must cover. Prefer
 // cheap ones; "go test -v" prints the CPU time of each.
-var fixedSeeds = []uint64{9, 10, 12, 16, 19, 20, 38, 42, 50, 52, 55, 389}
+var fixedSeeds = []uint64{9, 10, 12, 16, 19, 20, 33, 38, 42, 50, 52, 55, 389}
 
 // planEnv names the directory of a run in its child process.
 const planEnv = "QUORATE_EXPLORE_DIR"

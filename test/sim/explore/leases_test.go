@@ -16,11 +16,13 @@ func TestLeaseOutages(t *testing.T) {
 	}
 	for _, name := range []string{"late listeners", "single listener", "unassigned slot", "long pause"} {
 		t.Run(name, func(t *testing.T) {
-			r := execute(t, &Plan{
+			p := &Plan{
 				Seed:     1,
 				Topology: Topology{Nodes: 3, Shards: 4, Cluster: name == "unassigned slot", Link: time.Millisecond, Disk: time.Millisecond},
 				Outages:  []Fault{{Kind: name, For: 2 * leaseTTL, Target: aPrimary}},
-			})
+			}
+			p.Features = p.deployment().Limit(p.Features)
+			r := execute(t, p)
 			for _, f := range r.Findings {
 				if f.Known() == "" {
 					t.Errorf("%v\n%s", f, strings.Join(r.Timeline, "\n"))

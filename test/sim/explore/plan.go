@@ -85,7 +85,8 @@ func NewPlan(seed uint64) *Plan {
 }
 
 func (p *Plan) deployment() mixed.Deployment {
-	return mixed.Deployment{Settings: p.Settings, Sharded: p.sharded(), Cluster: p.Cluster, Replicas: p.Replicas, Regions: p.Secondary > 0}
+	return mixed.Deployment{Settings: p.Settings, Sharded: p.sharded(), Migrates: p.has("migration"),
+		Cluster: p.Cluster, Replicas: p.Replicas, Regions: p.Secondary > 0}
 }
 
 // has reports whether a kind of fault occurs in the rounds.

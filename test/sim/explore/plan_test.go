@@ -17,6 +17,7 @@ var draws = map[string]func(p *Plan) bool{
 	"a witness":                            func(p *Plan) bool { return p.Witness },
 	"a distant node":                       func(p *Plan) bool { return p.Distant },
 	"replicas without faults":              func(p *Plan) bool { return p.Replicas && p.healthy(0) },
+	"replicas with shards, without faults": func(p *Plan) bool { return p.Replicas && p.Shards > 1 && p.healthy(0) },
 	"replicas with shards":                 func(p *Plan) bool { return p.Replicas && p.Shards > 1 && len(p.Faults) > 0 },
 	"a cluster node that leads two shards": func(p *Plan) bool { return p.Cluster && p.Shards > p.Nodes && p.Default() },
 	"cross-slot transactions":              func(p *Plan) bool { return p.Cluster && p.Shards > 1 && !p.Features.OneSlot },

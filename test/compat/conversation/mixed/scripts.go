@@ -74,31 +74,34 @@ const payload = "\x00\x08restored\x0a\x00\xb5\x65\xb8\xd8\xd2\x6f\x0a\xf4"
 // limitedUser lacks a few commands, so each replica must check the calls of its scripts.
 const limitedUser = "limited"
 
-// SetUp runs the commands of Features.Setup. In a cluster, it loads the scripts at every node. With
-// replicas, it first makes sure that they are replicas.
+// SetUp runs the commands of Features.Setup. With replicas, it first makes sure that they are replicas.
 func (s *Server) SetUp(f Features) error {
 	if s.Replicas {
 		if err := s.promoteFirst(); err != nil {
 			return err
 		}
 	}
-	commands := f.Setup()
-	for i, addr := range s.Addrs() {
-		if i > 0 && !s.Cluster {
-			break
-		}
-		for _, command := range commands {
-			_, err := s.Ask(addr, 0, command...)
-			// A shard that gets another primary during a migration may miss the library at first.
-			if command[0] == "FUNCTION" && s.Moving && err != nil && strings.Contains(err.Error(), "-UNCERTAIN") {
-				_, err = s.Ask(addr, 0, command...)
-			}
-			// A node without a shard needs no scripts. It gets them with its first shard.
-			if err != nil && !(s.Cluster && strings.HasSuffix(err.Error(), "not the primary of any shard")) {
+	if s.Cluster { // Each primary has its own scripts.
+		for _, addr := range s.Addrs() {
+			if err := s.runAll(addr, f.loadScripts()); err != nil && !strings.HasSuffix(err.Error(), "not the primary of any shard") {
 				return err
 			}
 		}
-		commands = f.loadScripts()
+		f.Cached = false
+	}
+	return s.runAll(s.addr(0), f.Setup())
+}
+
+func (s *Server) runAll(addr string, commands [][]string) error {
+	for _, command := range commands {
+		_, err := s.Ask(addr, 0, command...)
+		// A shard that gets another primary during a migration may miss the library at first.
+		if command[0] == "FUNCTION" && s.Moving && err != nil && strings.Contains(err.Error(), "-UNCERTAIN") {
+			_, err = s.Ask(addr, 0, command...)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -87,6 +87,7 @@ func (s Settings) String() string {
 type Deployment struct {
 	Settings
 	Sharded  bool // They have several shards at some time.
+	Migrates bool // Slots move between the shards.
 	Cluster  bool
 	Replicas bool // All nodes but the first are read-only replicas.
 	Regions  bool
@@ -99,6 +100,7 @@ func (d Deployment) Limit(f Features) Features {
 	if d.Cluster {
 		f.OneSlot = !d.Sets(crossSlot)
 		f.AllKeys, f.SizeInCounters, f.NoKeyless = false, false, true // These concern one node; see CheckNode.
+		f.Cached = f.Cached && !d.Migrates                            // As in Redis Cluster, scripts do not follow slots to another node.
 		f.Tracking = f.Tracking && f.OneSlot                          // Documented: it rules out cross-shard commands.
 	}
 	f.SizeInCounters = f.SizeInCounters && d.Sharded
