@@ -24,10 +24,11 @@ return out`
 
 var scriptDigest = fmt.Sprintf("%x", sha1.Sum([]byte(scriptBody)))
 
-// library has scriptBody as the functions run and run_ro.
+// library has scriptBody as the functions run and run_ro. As in Redis, they need a flag to use
+// several slots in a cluster.
 const library = "#!lua name=mixed\nlocal function run(KEYS, ARGV) " + scriptBody + ` end
-redis.register_function('run', run)
-redis.register_function{function_name='run_ro', callback=run, flags={'no-writes'}}`
+redis.register_function{function_name='run', callback=run, flags={'allow-cross-slot-keys'}}
+redis.register_function{function_name='run_ro', callback=run, flags={'no-writes', 'allow-cross-slot-keys'}}`
 
 // forgeryBody appends to its key, reads undeclared keys, and returns ARGV[2] as an error or status.
 const forgeryBody = `local r = redis.pcall('APPEND', KEYS[1], '!')
