@@ -44,9 +44,9 @@ func TestRetriedOrNot(t *testing.T) {
 	for n := range 400 {
 		x.now += r.Int64N(200)
 		clean.now, retried.now, regions.copy.now = x.now, x.now, x.now
-		// Known fault: if a write finds an expired key that it only reads, such as the source of COPY,
-		// a rollback discards the event and the effect of the deletion, but does not restore the key.
-		// Delete these two lines with the fix.
+		// Known fault: if a write finds an expired key that it only reads, such as the source of
+		// COPY, a rollback discards the event and the effect of the deletion, but does not restore
+		// the key. Delete these two lines with the fix.
 		clean.expire()
 		retried.expire()
 		var once []Op
@@ -81,12 +81,13 @@ func TestRetriedOrNot(t *testing.T) {
 	}
 }
 
-// drawAttempts returns the attempts of one operation. All but the last use foreignKey. They may also
-// run other commands than the last, as a script does that has continued without a key.
+// drawAttempts returns the attempts of one operation. All but the last use foreignKey. They may
+// also run other commands than the last, as a script does that has continued without a key.
 func drawAttempts(x *generator) []Op {
 	command := func() Op {
 		for {
-			// The two shards have different random numbers, and this command lacks the tip for random output.
+			// The two shards have different random numbers, and this command lacks the tip for
+			// random output.
 			if op := drawComparable(x); op.Cmd.Name != "VRANDMEMBER" {
 				return op
 			}

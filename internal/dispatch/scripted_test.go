@@ -14,10 +14,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// scripted is a server whose attempts end as a test decides. Each operation has its number as its key.
+// scripted is a server whose attempts end as a test decides. Each operation has its number as its
+// key.
 //
-// The server may lose a pause at any call that relies on it. Its answers and pins contain the number
-// of their pause, so it can tell if an attempt carries those of an earlier one.
+// The server may lose a pause at any call that relies on it. Its answers and pins contain the
+// number of their pause, so it can tell if an attempt carries those of an earlier one.
 type scripted struct {
 	t         *testing.T
 	outcome   func() (fsm.Status, error)
@@ -49,7 +50,8 @@ var (
 
 func (s *scripted) sometimes() bool { return s.chance != nil && s.chance() }
 
-// replyOf returns the reply of an operation that has run. Half of them look like a request for a retry.
+// replyOf returns the reply of an operation that has run. Half of them look like a request for a
+// retry.
 func replyOf(n int) string {
 	return []string{fmt.Sprintf(":%d\r\n", n), "-" + fsm.Strayed + "\r\n"}[n%2]
 }
@@ -110,7 +112,8 @@ func (s *scripted) wants(status fsm.Status) *fsm.Wants {
 	return wantsKey
 }
 
-// checkAttempt requires that an attempt has what the last one lacked, and nothing from an earlier pause.
+// checkAttempt requires that an attempt has what the last one lacked, and nothing from an earlier
+// pause.
 func (s *scripted) checkAttempt(op *fsm.Op, known *scriptedOp) {
 	steps := map[string]bool{}
 	for _, step := range op.Tx[:max(len(op.Tx)-1, 0)] {
@@ -164,7 +167,8 @@ func (s *scripted) Pause() error {
 	return nil
 }
 
-// LostPause also excuses the next attempt, which starts again without what the lost pause has supplied.
+// LostPause also excuses the next attempt, which starts again without what the lost pause has
+// supplied.
 func (s *scripted) LostPause(err error) bool {
 	if !errors.Is(err, errLostPause) {
 		return false

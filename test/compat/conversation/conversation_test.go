@@ -63,14 +63,15 @@ func firstSeed(t *testing.T) uint64 {
 	return 1 + seeds.New(t)%1e9
 }
 
-// sameLimits is the number of consecutive seeds that run with the same settings, on the same servers.
+// sameLimits is the number of consecutive seeds that run with the same settings, on the same
+// servers.
 const sameLimits = 100
 
 // overflows matches the limits beyond which a node invalidates all keys, which Valkey never does.
 var overflows = regexp.MustCompile(`^(unsent-changes|recent-changes|notification)=`)
 
 // settingsOf returns the settings for the program of a seed. Neighboring topologies take turns
-// with the defaults, so that even a short run has both those and low limits.
+// with the defaults, so that even a short run has both those and other settings.
 func (top topology) settingsOf(seed uint64) mixed.Settings {
 	block, place := seed/sameLimits, uint64(slices.Index(topologies, top))
 	r := rand.New(rand.NewPCG(block, place))

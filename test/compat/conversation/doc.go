@@ -20,8 +20,8 @@
 // The comparison tolerates only differences that docs/divergence.md or docs/commands.md describe.
 // A comment gives the reason wherever the generator avoids one or the comparison ignores one.
 //
-// Every other topology runs with the default settings. The others draw directives, low limits and the
-// feature level; see mixed.DrawSettings.
+// Every other topology runs with the default settings. The others draw directives, low limits and
+// the feature level; see mixed.DrawSettings.
 //
 // To repeat a failure, use the command that it prints. To run for an hour:
 //

@@ -91,7 +91,8 @@ func TestMixed(t *testing.T) {
 	}
 }
 
-// TestFixedMixedSeeds checks, without starting a server, that the fixed seeds cover each kind of draw.
+// TestFixedMixedSeeds checks, without starting a server, that the fixed seeds cover each kind of
+// draw.
 func TestFixedMixedSeeds(t *testing.T) {
 	draws := map[string]func(*mixedRun) bool{
 		"default settings":      func(r *mixedRun) bool { return r.Default() },

@@ -12,7 +12,8 @@ import (
 )
 
 // This file compares the data of replicas and of regions. It reads their memory, because that takes
-// no virtual time, and shows every key with its exact expiry time. Machine.Digest omits those times.
+// no virtual time, and shows every key with its exact expiry time. Machine.Digest omits those
+// times.
 
 // contents describes the keys of a replica or a region.
 type contents map[keyName]keyState

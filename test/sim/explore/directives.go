@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// This file configures the servers. Beyond what the plan has drawn, they differ from the defaults only
-// where the topology requires it, or for the reason that stands beside a directive.
+// This file configures the servers. Beyond what the plan has drawn, they differ from the defaults
+// only where the topology requires it, or for the reason that stands beside a directive.
 
 // directives returns the configuration of the ith server of a region.
 func (w *world) directives(region, i int) []string {
@@ -25,7 +25,8 @@ func (w *world) directives(region, i int) []string {
 	if p.has("damaged memory") { // Only a comparison finds the damage, and the default interval is an hour.
 		args = append(args, "--quorate-compare-every", "20")
 	}
-	// A replica that has lost its primary is documented to return stale data, which no check accepts.
+	// A replica that has lost its primary is documented to return stale data, which no check
+	// accepts.
 	if p.Replicas && !p.healthy(p.Rounds) {
 		args = append(args, "--replica-serve-stale-data", "no")
 	}

@@ -1,6 +1,7 @@
 // Package explore searches for faults by running whole servers under random settings, features and
-// failures. The servers have real sessions and a real log, but a simulated network and clock. Half of
-// the seeds keep the default settings; directives.go explains the few that every run must change.
+// failures. The servers have real sessions and a real log, but a simulated network and clock. Half
+// of the seeds keep the default settings; directives.go explains the few that every run must
+// change.
 //
 // A seed determines a [Plan]. A run of it has six phases:
 //

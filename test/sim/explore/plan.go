@@ -52,7 +52,8 @@ func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choic
 
 // NewPlan returns the plan for a seed.
 func NewPlan(seed uint64) *Plan {
-	// Settings and features have their own streams, so that adding one does not change the faults of a seed.
+	// Settings and features have their own streams, so that adding one does not change the faults
+	// of a seed.
 	stream := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, n)) }
 	r := stream(0)
 	p := &Plan{Seed: seed, Rounds: 1, Topology: drawTopology(r), Features: mixed.DrawFeatures(stream(2))}
@@ -75,7 +76,8 @@ func NewPlan(seed uint64) *Plan {
 	case style < 8:
 		p.drawFaults(r)
 	}
-	// With low limits, a cross-shard transaction takes so many round trips that distance overloads its keys.
+	// With low limits, a cross-shard transaction takes so many round trips that distance overloads
+	// its keys.
 	p.Distant = p.Distant && (len(p.Knobs) == 0 || !p.sharded())
 	p.Features = p.deployment().Limit(p.Features)
 	if p.Has(rules.Leases) {
@@ -159,8 +161,8 @@ func (p *Plan) drawFaults(r *rand.Rand) {
 }
 
 // drawStorm schedules many short rounds. The workloads are light, so a storm tries far more
-// combinations than other plans do. Some rounds have no faults, because recovery copies whole replicas
-// and slots, and thus repairs what ordinary replication may have got wrong.
+// combinations than other plans do. Some rounds have no faults, because recovery copies whole
+// replicas and slots, and thus repairs what ordinary replication may have got wrong.
 func (p *Plan) drawStorm(r *rand.Rand) {
 	p.Rounds, p.Shards, p.Features.Documents = stormRounds, min(p.Shards, pick(r, 1, 1, 2)), false
 	if !p.Default() { // The faults are short, and should still cause elections.
@@ -221,7 +223,8 @@ func (p *Plan) drawChase(r *rand.Rand) (faults []Fault) {
 	return faults
 }
 
-// healthy reports whether clients must see no refusal and no unknown outcome up to the end of a round.
+// healthy reports whether clients must see no refusal and no unknown outcome up to the end of a
+// round.
 func (p *Plan) healthy(round int) bool {
 	return p.Lasting == nil && !slices.ContainsFunc(p.Faults, func(f Fault) bool {
 		return f.Round <= round && f.Kind != "snapshot" && f.Kind != "new libraries"

@@ -34,7 +34,8 @@ var draws = map[string]func(p *Plan) bool{
 	"locked keys that expire": func(p *Plan) bool {
 		return p.Features.Expiry && p.Shards > 1 && !p.Features.OneSlot && len(p.Faults) > 0
 	},
-	// A fault could make the region copy whole slots, which would repair the effects of a bad rollback.
+	// A fault could make the region copy whole slots, which would repair the effects of a bad
+	// rollback.
 	"retried scripts with a secondary region, and no faults": func(p *Plan) bool {
 		return p.Features.Scripts && p.Features.Undeclared && p.Shards > 1 && p.Secondary > 0 && len(p.Faults) == 0
 	},
@@ -49,8 +50,8 @@ func hasQuietRound(p *Plan) bool {
 	return false
 }
 
-// TestFixedSeeds checks the plans of the fixed seeds, without running them. After a change to NewPlan,
-// it suggests seeds for whatever they no longer cover.
+// TestFixedSeeds checks the plans of the fixed seeds, without running them. After a change to
+// NewPlan, it suggests seeds for whatever they no longer cover.
 func TestFixedSeeds(t *testing.T) {
 	for name, has := range draws {
 		if slices.ContainsFunc(fixedSeeds, func(seed uint64) bool { return has(NewPlan(seed)) }) {

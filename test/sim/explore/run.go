@@ -186,8 +186,8 @@ func (w *world) awaitConvergence() bool {
 
 const notConverged = "healthy nodes do not converge"
 
-// compareData reports whether all replicas and regions come to have the same keys, values and expiry
-// times. The clients must have stopped.
+// compareData reports whether all replicas and regions come to have the same keys, values and
+// expiry times. The clients must have stopped.
 func (w *world) compareData() bool {
 	slowly := func(compare func() error) func() error { // Each attempt reads all data.
 		return func() error {
@@ -209,8 +209,8 @@ func (w *world) compareData() bool {
 	return w.plan.Secondary == 0 || w.require("the secondary region differs", secondaryRegion, progressBound, slowly(w.compareRegions))
 }
 
-// require reports a finding unless try succeeds within the limit. It returns whether the run can go on,
-// which it also does after a known fault.
+// require reports a finding unless try succeeds within the limit. It returns whether the run can go
+// on, which it also does after a known fault.
 func (w *world) require(kind string, region int, limit time.Duration, try func() error) bool {
 	err := await(limit, try)
 	if err == nil {

@@ -33,8 +33,8 @@ type counters struct {
 
 func (f Features) counterKeys() []string { return f.together("{a}counter", "{b}counter", "{c}counter") }
 
-// counterExpiry is the expiry time of the counters, if they have one. They are locked more often than
-// any other key, so they show best whether a lock keeps it.
+// counterExpiry is the expiry time of the counters, if they have one. They are locked more often
+// than any other key, so they show best whether a lock keeps it.
 const counterExpiry = "4102444800123"
 
 // each returns a command for each counter.

@@ -8,12 +8,12 @@ import (
 // This file generates scripts that must run twice on several shards, and the writes that could
 // overtake their second attempt.
 //
-// The other scripts seldom do that. A node learns the undeclared keys of a script, and locks them in
-// advance from then on. It also sends a script by itself until that has written. These scripts
+// The other scripts seldom do that. A node learns the undeclared keys of a script, and locks them
+// in advance from then on. It also sends a script by itself until that has written. These scripts
 // therefore have a new text each time, which first runs once with only its declared key.
 
-// overtake adds a pipeline in which scripts write a declared key and then use one that the node cannot
-// predict. Further writes of both keys follow each script.
+// overtake adds a pipeline in which scripts write a declared key and then use one that the node
+// cannot predict. Further writes of both keys follow each script.
 func (g *generator) overtake(client int) {
 	key, body := g.key(""), scriptBody+" -- "+g.space+g.number()
 	script := func(commands ...call) unit {

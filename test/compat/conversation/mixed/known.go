@@ -41,8 +41,9 @@ type attempt struct {
 	atReplica bool // The client's node may be a read-only replica.
 }
 
-// knownFaults is the only list of what the searches leave out or tolerate. Deleting an entry turns its
-// combination on. Match each as narrowly as possible, and remove it with the commit that fixes it.
+// knownFaults is the only list of what the searches leave out or tolerate. Deleting an entry turns
+// its combination on. Match each as narrowly as possible, and remove it with the commit that fixes
+// it.
 var knownFaults = []knownFault{
 	{name: "a script without keys sees only one shard of a cluster node", issue: oneRouter,
 		kind: severalServers, subject: "^KEYS in a script$", detail: "the script sees"},

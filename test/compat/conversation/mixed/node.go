@@ -12,8 +12,8 @@ import (
 // CheckNodes requires that each node of a healthy cluster acts as one Redis server, however many
 // shards it leads.
 //
-// The programs cannot check this. Their oracle has all keys, whereas a command without a key concerns
-// those of one node.
+// The programs cannot check this. Their oracle has all keys, whereas a command without a key
+// concerns those of one node.
 func CheckNodes(s *Server, report func(*Finding)) {
 	for _, tag := range tags {
 		if _, err := s.Ask(s.addr(0), 0, "SET", tag+"node", "x"); err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// A read-only replica must refuse every write, and answer every read as the primary does. The oracle
-// checks the reads, and that a refused write has no effect. This file checks who may refuse.
+// A read-only replica must refuse every write, and answer every read as the primary does. The
+// oracle checks the reads, and that a refused write has no effect. This file checks who may refuse.
 
 // readOnlyReply reports whether a reply is, or contains, the refusal of a read-only replica.
 func readOnlyReply(r wire.Reply) bool {
@@ -21,8 +21,8 @@ func readOnlyReply(r wire.Reply) bool {
 
 var readOnlyExec = compiled(`because of: READONLY `)
 
-// mayRefuse reports whether the node at addr can be a read-only replica. After a fault, any of those
-// that started as one can be the primary.
+// mayRefuse reports whether the node at addr can be a read-only replica. After a fault, any of
+// those that started as one can be the primary.
 func (s *Server) mayRefuse(addr string) bool { return s.Replicas && (!s.Healthy || addr != s.addr(0)) }
 
 // mustRefuse reports whether the node at addr is certainly a read-only replica.

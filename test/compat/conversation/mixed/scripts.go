@@ -7,9 +7,10 @@ import (
 )
 
 // scriptBody runs the commands in ARGV, each preceded by its number of words, and returns their
-// replies. Reports call it <run>, or <run-undeclared> if it uses keys that the call does not declare.
-// "KEEP key x" stores the replies so far, so that the replicas differ if any of them did. An
-// argument that starts with "<" is reversed, so that the server cannot find a key among the arguments.
+// replies. Reports call it <run>, or <run-undeclared> if it uses keys that the call does not
+// declare. "KEEP key x" stores the replies so far, so that the replicas differ if any of them did.
+// An argument that starts with "<" is reversed, so that the server cannot find a key among the
+// arguments.
 const scriptBody = `local out, at = {}, 1
 for i, word in ipairs(ARGV) do
   if word:byte() == 60 then ARGV[i] = word:sub(2):reverse() end
@@ -75,7 +76,8 @@ const payload = "\x00\x08restored\x0a\x00\xb5\x65\xb8\xd8\xd2\x6f\x0a\xf4"
 // limitedUser lacks a few commands, so each replica must check the calls of its scripts.
 const limitedUser = "limited"
 
-// SetUp runs the commands of Features.Setup. With replicas, it first makes sure that they are replicas.
+// SetUp runs the commands of Features.Setup. With replicas, it first makes sure that they are
+// replicas.
 func (s *Server) SetUp(f Features) error {
 	if s.Replicas {
 		if err := s.promoteFirst(); err != nil {
@@ -114,7 +116,8 @@ func (f Features) loadScripts() [][]string {
 	return [][]string{{"SCRIPT", "LOAD", scriptBody}, {"FUNCTION", "LOAD", "REPLACE", library}}
 }
 
-// Setup returns the commands that a server must run in database 0 before the programs and workloads.
+// Setup returns the commands that a server must run in database 0 before the programs and
+// workloads.
 func (f Features) Setup() [][]string {
 	commands := append(f.loadScripts(), []string{"ACL", "SETUSER", limitedUser, "on", "nopass", "~*", "&*", "+@all", "-decr", "-lpushx", "-hlen", "-persist"})
 	if f.Documents {

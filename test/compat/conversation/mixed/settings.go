@@ -38,7 +38,8 @@ var overrides = []struct {
 	{"quorate-compare-every", "20", false, 30},
 	// Without it, cluster mode has no cross-shard transactions.
 	{crossSlot, "yes", true, 70},
-	// Without it, reads after READONLY may be arbitrarily stale, so little about them can be checked.
+	// Without it, reads after READONLY may be arbitrarily stale, so little about them can be
+	// checked.
 	{replicaReads, "linearizable", true, 70},
 }
 
@@ -52,7 +53,8 @@ func DrawSettings(r *rand.Rand, cluster bool) (s Settings) {
 	if r.IntN(2) == 0 {
 		return s
 	}
-	// Lowered limits let small values take the paths of large ones, which would be too slow to test.
+	// Lowered limits let small values take the paths of large ones, which would be too slow to
+	// test.
 	s.Knobs = knob.Draw(r.IntN)
 	for _, o := range overrides {
 		if r.IntN(100) < o.percent && (cluster || !o.cluster) {

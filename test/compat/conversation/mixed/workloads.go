@@ -78,8 +78,8 @@ func (w *Workloads) Finish(s *Server) {
 	}
 }
 
-// together returns names for keys that one command uses. They start with hash tags. If they must share
-// a slot, all get the tag of the first.
+// together returns names for keys that one command uses. They start with hash tags. If they must
+// share a slot, all get the tag of the first.
 func (f Features) together(keys ...string) []string {
 	keys = slices.Clone(keys)
 	for i, key := range keys {
@@ -133,7 +133,8 @@ func (s *Server) failed(subject string, replies []wire.Reply, err error, report 
 	return last.IsError()
 }
 
-// excuses reports whether a redirect, a replica, a fault or a documented limit can explain an error.
+// excuses reports whether a redirect, a replica, a fault or a documented limit can explain an
+// error.
 func (s *Server) excuses(r wire.Reply) bool {
 	timeout := bytes.HasPrefix(r.Str, []byte("Timeout limit was reached")) // A query's word for a silent shard.
 	backlog := s.SmallBacklog && bytes.HasPrefix(r.Str, []byte("TRYAGAIN the backlog of capture"))
