@@ -12,8 +12,7 @@ import (
 // directives returns the configuration of the ith server of a region.
 func (w *world) directives(region, i int) []string {
 	p := w.plan
-	// The HTTP server would listen on the real network.
-	args := append([]string{"--quorate-metrics-port", "0"}, p.Features.Required(programs, p.Cluster && region != oracleRegion)...)
+	args := p.Features.Required(programs, p.Cluster && region != oracleRegion)
 	if region == oracleRegion {
 		return append(args, "--save", "") // It is not under test, and the file would only cost time.
 	}

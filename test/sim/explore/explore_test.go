@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
-	"runtime/metrics"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +21,7 @@ import (
 	"github.com/quorate/quorate/internal/keycost"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/simulated"
+	"github.com/quorate/quorate/test/bubble"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
 	"github.com/quorate/quorate/test/seeds"
 )
@@ -198,7 +198,7 @@ func keepLogs(t *testing.T, from, to string, output []byte) {
 
 func runChild(t *testing.T, dir string) {
 	debug.SetGCPercent(400)
-	go limitResources() // It ends with the process.
+	go bubble.Watch() // It ends with the process.
 	var p Plan
 	must(readJSON(filepath.Join(dir, "plan.json"), &p))
 	synctest.Test(t, func(*testing.T) {
@@ -207,31 +207,6 @@ func runChild(t *testing.T, dir string) {
 			os.Exit(1)
 		}
 	})
-}
-
-// limitResources ends a run whose search has ended, whose memory grows without bound, or that hangs.
-func limitResources() {
-	const limit = 5 << 30
-	parent := os.Getppid()
-	debug.SetMemoryLimit(limit / 2)
-	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	var allocated uint64
-	idle := 0 // Ticks without an allocation.
-	for range time.Tick(200 * time.Millisecond) {
-		if os.Getppid() != parent {
-			os.Exit(1)
-		}
-		if metrics.Read(heap); heap[0].Value.Uint64() > limit {
-			debug.SetTraceback("all")
-			panic("the heap exceeds 5 GiB")
-		}
-		if idle++; heap[1].Value.Uint64() != allocated {
-			allocated, idle = heap[1].Value.Uint64(), 0
-		} else if idle == 150 {
-			debug.SetTraceback("all")
-			panic("the virtual clock stands still; a mutex whose holder waits must be a simulated.Mutex")
-		}
-	}
 }
 
 func writeJSON(path string, value any) {

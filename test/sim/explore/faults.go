@@ -133,7 +133,7 @@ func (s strike) raise(count *atomic.Int32, begin func()) {
 
 func (s strike) shutDown() {
 	if p := s.current.Load(); p != nil {
-		p.stop()
+		p.Stop()
 	}
 }
 

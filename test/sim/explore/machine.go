@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,12 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/retry"
-	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node"
-	"github.com/quorate/quorate/server"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
+	"github.com/quorate/quorate/test/simulation"
 )
 
 // hardware is the part of a machine that its processes see.
@@ -51,8 +48,8 @@ func (m *machine) addr() string { return m.name + ":6379" }
 
 // node returns the node of the running server, or nil.
 func (m *machine) node() *node.Node {
-	if p := m.current.Load(); p != nil && !p.dead.Load() {
-		return p.node.Load()
+	if p := m.current.Load(); p != nil {
+		return p.Node()
 	}
 	return nil
 }
@@ -72,7 +69,7 @@ func (m *machine) role() string {
 // supervise keeps a server running until ctx ends, and then shuts it down.
 func (m *machine) supervise(ctx context.Context) {
 	for running := true; running; running = retry.Sleep(ctx, 500*time.Millisecond) {
-		if p := m.current.Load(); p != nil && p.dead.Load() {
+		if p := m.current.Load(); p != nil && p.Dead() {
 			m.kill()
 		}
 		if m.current.Load() == nil && m.down.Load() == 0 && m.hung.Load() == 0 {
@@ -80,46 +77,42 @@ func (m *machine) supervise(ctx context.Context) {
 		}
 	}
 	if p := m.current.Load(); p != nil {
-		p.stop()
+		p.Stop()
 	}
 }
 
 func (m *machine) start() {
-	ctx, stop := context.WithCancel(context.Background())
-	p := &process{hardware: m.hardware, dir: m.dir, stop: stop}
-	simulated.Register(m.dir, p)
-	in, err := config.ParseArgs(slices.Concat(m.args, m.nextArgs, []string{"--bind", m.name, "--dir", m.dir,
-		"--logfile", filepath.Join(m.w.dir, m.name+".log")}))
-	must(errors.Join(err, os.MkdirAll(m.dir, 0o700)))
+	p := &process{hardware: m.hardware, Server: simulation.NewServer(m.w.net.Host(m.name), m.dir)}
+	run, err := p.Prepare(p, slices.Concat(m.args, m.nextArgs,
+		[]string{"--bind", m.name, "--logfile", filepath.Join(m.w.dir, m.name+".log")}))
+	must(err)
 	m.nextArgs = nil
 	m.current.Store(p)
 	// Owned by the world, which waits for it. It ends after stop.
 	m.w.processes.Go(func() {
-		err := server.Run(ctx, stop, in, nil)
-		if !p.dead.Swap(true) {
+		if err := run(); !p.Dead() {
+			p.Disconnect()
 			p.ended(err)
 		}
 		m.w.exclusively(func() {
-			if m.dir != p.dir {
-				must(os.RemoveAll(p.dir))
+			if m.dir != p.Dir() {
+				must(os.RemoveAll(p.Dir()))
 			}
 		})
 	})
 }
 
-// kill ends the server as SIGKILL does. Its goroutines cannot be stopped at once, so the machine
-// continues with a copy of the files, and the old server shuts down without a network.
+// kill ends the server as SIGKILL does. The machine continues with a copy of its files.
 func (m *machine) kill() {
 	m.w.exclusively(func() {
 		p := m.current.Swap(nil)
 		if p == nil {
 			return
 		}
-		synctest.Wait() // Now nothing writes to the files.
 		m.newDirectory()
-		must(os.CopyFS(m.dir, os.DirFS(p.dir)))
-		p.disconnect()
-		p.stop()
+		synctest.Wait()
+		m.w.net.Crash(m.name) // Unlike closing the sockets, this loses a part of what was sent.
+		must(p.Kill(m.dir))
 	})
 }
 
@@ -137,15 +130,7 @@ func (m *machine) newDirectory() {
 // process is one run of a machine's server. It implements simulated.Host.
 type process struct {
 	*hardware
-	dir  string
-	stop context.CancelFunc
-	dead atomic.Bool
-	node atomic.Pointer[node.Node]
-}
-
-func (p *process) disconnect() {
-	p.dead.Store(true)
-	p.w.net.Crash(p.name)
+	*simulation.Server
 }
 
 // ended handles the end of a server that was not killed.
@@ -159,27 +144,10 @@ func (p *process) ended(err error) {
 	}
 }
 
-// Listen implements simulated.Host.
-func (p *process) Listen(addr string) (net.Listener, error) {
-	if p.dead.Load() {
-		return nil, syscall.ENETDOWN
-	}
-	return p.w.net.Host(p.name).Listen(addr)
-}
-
-// Dial implements simulated.Host.
-func (p *process) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, err := p.w.net.Host(p.name).Dial(ctx, addr)
-	if err == nil && p.dead.Load() {
-		return nil, errors.Join(syscall.ENETDOWN, c.Close())
-	}
-	return c, err
-}
-
 // AccessDisk implements simulated.Host.
 func (p *process) AccessDisk() {
 	time.Sleep(p.w.plan.Disk/2 + rand.N(p.w.plan.Disk) + time.Duration(p.slow.Load()))
-	for p.hung.Load() > 0 && !p.dead.Load() {
+	for p.hung.Load() > 0 && !p.Dead() {
 		p.blocked.Add(1)
 		time.Sleep(100 * time.Millisecond)
 		p.blocked.Add(-1)
@@ -194,22 +162,19 @@ func (p *process) FreeBytes() int64 {
 	return 1 << 40
 }
 
-// Started implements simulated.Host.
-func (p *process) Started(n any) { p.node.Store(n.(*node.Node)) }
-
 // Applied implements simulated.Host.
 func (p *process) Applied(group uint32, index, term uint64, data []byte) {
 	// In cluster mode, a new node has Raft groups of its own until it has met the others.
-	n := p.node.Load()
+	n := p.Node()
 	alone := p.w.plan.Cluster && !slices.Contains(p.args, "--quorate-initial-nodes") && (n == nil || len(n.Map().Nodes) < 2)
-	if !p.dead.Load() && !alone {
+	if !p.Dead() && !alone {
 		p.w.logs.check(p.hardware, group, index, term, data, p.w.report)
 	}
 }
 
 // Diverged implements simulated.Host.
 func (p *process) Diverged(group uint32) {
-	if !p.dead.Load() && (p.region != primaryRegion || group != p.w.damaged.Load()) {
+	if !p.Dead() && (p.region != primaryRegion || group != p.w.damaged.Load()) {
 		p.w.report(&mixed.Finding{Kind: "a replica has diverged", Subject: fmt.Sprint("shard ", group), Detail: "noticed by " + p.name})
 	}
 }
@@ -217,7 +182,7 @@ func (p *process) Diverged(group uint32) {
 // Exit implements simulated.Host. A server may exit only if its disk hangs, or has lost all of its
 // free space since the server last measured it.
 func (p *process) Exit(err error) {
-	if p.dead.Load() {
+	if p.Dead() {
 		return
 	}
 	surprised := errors.Is(err, syscall.ENOSPC) && time.Since(time.Unix(0, p.filled.Load())) < 6*time.Second
@@ -225,7 +190,8 @@ func (p *process) Exit(err error) {
 		p.w.report(&mixed.Finding{Kind: "fatal error", Subject: p.name, Detail: err.Error()})
 	}
 	p.w.note("%s exits: %v", p.name, err)
-	p.disconnect()
+	p.w.net.Crash(p.name)
+	p.Disconnect()
 }
 
 // must ends the run if the real machine fails.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
 	"github.com/quorate/quorate/transport/peer/simnet"
@@ -41,6 +42,9 @@ const (
 // Run executes a plan, with its files in dir. It must be called in a synctest bubble, in a process
 // that has the plan's knobs.
 func Run(p *Plan, dir string) Result {
+	// A server's probes of client ports name no host, so they would ignore the network's faults.
+	// They find nobody instead.
+	simulated.Route(simnet.New(p.Seed).Host(clientHost))
 	running, stop := context.WithCancel(context.Background())
 	w := &world{site: &site{plan: p, dir: dir, net: simnet.New(p.Seed), running: running, turn: make(chan struct{}, 1)},
 		stirs: make(chan struct{})}
