@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
-	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -113,74 +112,72 @@ func awaitVoters(t *testing.T, voters int, addrs ...string) {
 // writers. REPLICAOF NO ONE moves the leadership, and any node can be killed.
 func TestPair(t *testing.T) {
 	t.Parallel()
-	simulation.Run(t, func(t *testing.T) {
-		base, err := harness.PagesBase(3)
-		e2e.Must(t, err)
-		c := harness.New(t, harness.Options{Kind: harness.Quorate{}, PortBase: base,
-			// Clients write through any node.
-			Args: append([]string{"--replica-read-only", "no"}, harness.PagesArg...)})
-		first, second, third := c.Addr(0), c.Addr(1), c.Addr(2)
-		e2e.Text(t, first, "SET", "before", "1")
-		e2e.Text(t, second, "SET", "own", "1")
+	base, err := harness.PagesBase(3)
+	e2e.Must(t, err)
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, PortBase: base,
+		// Clients write through any node.
+		Args: append([]string{"--replica-read-only", "no"}, harness.PagesArg...)})
+	first, second, third := c.Addr(0), c.Addr(1), c.Addr(2)
+	e2e.Text(t, first, "SET", "before", "1")
+	e2e.Text(t, second, "SET", "own", "1")
 
-		writers := writeSteadily(t, "alone", first)
-		guest, err := wire.Dial(context.Background(), second, e2e.Timeout)
-		e2e.Must(t, err)
-		defer guest.Close()
-		e2e.ReplicaOf(t, second, first)
-		awaitVoters(t, 1, first, second)
-		if got := e2e.Do(t, guest, "MGET", "before", "own"); string(got.Raw) != "*2\r\n$1\r\n1\r\n$-1\r\n" {
-			t.Errorf("the replica has %q", got.Raw)
+	writers := writeSteadily(t, "alone", first)
+	guest, err := wire.Dial(context.Background(), second, e2e.Timeout)
+	e2e.Must(t, err)
+	defer guest.Close()
+	e2e.ReplicaOf(t, second, first)
+	awaitVoters(t, 1, first, second)
+	if got := e2e.Do(t, guest, "MGET", "before", "own"); string(got.Raw) != "*2\r\n$1\r\n1\r\n$-1\r\n" {
+		t.Errorf("the replica has %q", got.Raw)
+	}
+
+	host, port, err := net.SplitHostPort(first)
+	e2e.Must(t, err)
+	for i := range 2 {
+		if got := e2e.Reply(t, c.PagesAddr(i), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"); len(got.Elems) != 2 || string(got.Elems[0].Str) != host || string(got.Elems[1].Str) != port {
+			t.Errorf("clients that look for a Sentinel at node %d get %q", i, got.Raw)
 		}
+	}
 
-		host, port, err := net.SplitHostPort(first)
-		e2e.Must(t, err)
-		for i := range 2 {
-			if got := e2e.Reply(t, c.PagesAddr(i), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"); len(got.Elems) != 2 || string(got.Elems[0].Str) != host || string(got.Elems[1].Str) != port {
-				t.Errorf("clients that look for a Sentinel at node %d get %q", i, got.Raw)
+	// A pair's primary doesn't need the replica.
+	e2e.Must(t, c.Kill(1))
+	e2e.Text(t, first, "SET", "without", "1")
+	e2e.Must(t, c.Restart(1))
+	awaitVoters(t, 1, first, second)
+
+	// A node can join through the replica as well as through the primary.
+	e2e.ReplicaOf(t, third, second)
+	awaitVoters(t, 3, first, second, third)
+	if err := writers.end(); err != nil {
+		t.Errorf("a client of the primary noticed that other nodes came: %v", err)
+	}
+
+	if r := e2e.Reply(t, second, "REPLICAOF", "NO", "ONE"); string(r.Raw) != "+OK\r\n" {
+		t.Errorf("REPLICAOF NO ONE: %q", r.Raw)
+	}
+	all := []*steadyWriters{writers}
+	for i := range c.Len() {
+		through := c.Addr((i + 1) % c.Len())
+		e2e.Must(t, c.Kill(i))
+		w := writeSteadily(t, fmt.Sprint("without", i), through)
+		e2e.Eventually(t, "writes without the node", func() error {
+			if w.acked[0].Load() < 10 {
+				return errors.New("few writes")
+			}
+			return nil
+		})
+		e2e.Must(t, c.Restart(i))
+		awaitVoters(t, 3, c.Addrs()...)
+		if err := w.end(); err != nil {
+			t.Errorf("without node %d: %v", i, err)
+		}
+		all = append(all, w)
+	}
+	for _, w := range all {
+		for _, addr := range c.Addrs() {
+			if err := w.check(addr); err != nil {
+				t.Error(err)
 			}
 		}
-
-		// A pair's primary doesn't need the replica.
-		e2e.Must(t, c.Kill(1))
-		e2e.Text(t, first, "SET", "without", "1")
-		e2e.Must(t, c.Restart(1))
-		awaitVoters(t, 1, first, second)
-
-		// A node can join through the replica as well as through the primary.
-		e2e.ReplicaOf(t, third, second)
-		awaitVoters(t, 3, first, second, third)
-		if err := writers.end(); err != nil {
-			t.Errorf("a client of the primary noticed that other nodes came: %v", err)
-		}
-
-		if r := e2e.Reply(t, second, "REPLICAOF", "NO", "ONE"); string(r.Raw) != "+OK\r\n" {
-			t.Errorf("REPLICAOF NO ONE: %q", r.Raw)
-		}
-		all := []*steadyWriters{writers}
-		for i := range c.Len() {
-			through := c.Addr((i + 1) % c.Len())
-			e2e.Must(t, c.Kill(i))
-			w := writeSteadily(t, fmt.Sprint("without", i), through)
-			e2e.Eventually(t, "writes without the node", func() error {
-				if w.acked[0].Load() < 10 {
-					return errors.New("few writes")
-				}
-				return nil
-			})
-			e2e.Must(t, c.Restart(i))
-			awaitVoters(t, 3, c.Addrs()...)
-			if err := w.end(); err != nil {
-				t.Errorf("without node %d: %v", i, err)
-			}
-			all = append(all, w)
-		}
-		for _, w := range all {
-			for _, addr := range c.Addrs() {
-				if err := w.check(addr); err != nil {
-					t.Error(err)
-				}
-			}
-		}
-	})
+	}
 }
