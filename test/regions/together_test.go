@@ -91,54 +91,52 @@ func (b *bank) goesOn() {
 // limits under "Partly visible transactions" in docs/active-active.md.
 func TestTransactionsArriveWhole(t *testing.T) {
 	t.Parallel()
-	simulation.Run(t, func(t *testing.T) {
-		eu, us := pair(t, 3, 3)
-		eu.divide(2)
-		us.divide(3)
-		b := &bank{t: t, accounts: []string{"a", "b", "c", "d", "e", "f", "{a}2", "{b}2"}}
-		run := func(writers, readers []string, faults func()) {
-			ctx, stop := context.WithCancel(context.Background())
-			var clients sync.WaitGroup
-			defer clients.Wait()
-			defer stop()
-			for i, addr := range writers {
-				r := rand.New(rand.NewPCG(seeds.New(t), uint64(i)))
-				clients.Go(func() { b.write(ctx, addr, r) }) // Ends with ctx; waited for above.
-			}
-			for _, addr := range readers {
-				clients.Go(func() { b.read(ctx, addr) }) // Likewise.
-			}
-			b.goesOn()
-			faults()
+	eu, us := pair(t, 3, 3)
+	eu.divide(2)
+	us.divide(3)
+	b := &bank{t: t, accounts: []string{"a", "b", "c", "d", "e", "f", "{a}2", "{b}2"}}
+	run := func(writers, readers []string, faults func()) {
+		ctx, stop := context.WithCancel(context.Background())
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		defer stop()
+		for i, addr := range writers {
+			r := rand.New(rand.NewPCG(seeds.New(t), uint64(i)))
+			clients.Go(func() { b.write(ctx, addr, r) }) // Ends with ctx; waited for above.
+		}
+		for _, addr := range readers {
+			clients.Go(func() { b.read(ctx, addr) }) // Likewise.
+		}
+		b.goesOn()
+		faults()
+		b.goesOn()
+	}
+	eu.await("REGIONS CONFIRM 1 60000", "1")
+	run(eu.Addrs(), us.Addrs()[:2], func() {
+		for range 3 {
+			eu.gate.drop()
 			b.goesOn()
 		}
-		eu.await("REGIONS CONFIRM 1 60000", "1")
-		run(eu.Addrs(), us.Addrs()[:2], func() {
-			for range 3 {
-				eu.gate.drop()
-				b.goesOn()
-			}
-		})
-		eu.await("REGIONS HOME * ALL", "OK")
-		us.shows("role=active")
-		run([]string{eu.Addr(0), eu.Addr(1), us.Addr(0)}, []string{us.Addr(1), eu.Addr(1)}, func() {
-			for i := range 4 { // The shards of a region adopt each change at different times.
-				eu.await(fmt.Sprintf("REGIONS HOME unused%d:* eu", i), "OK")
-				eu.await("REGIONS CONFIRM 1 60000", "1")
-				us.await("REGIONS CONFIRM 1 60000", "1")
-			}
-			for _, r := range []*region{eu, us} {
-				if err := r.Kill(2); err != nil {
-					t.Fatal(err)
-				}
-				r.await("REGIONS CONFIRM 1 60000", "1")
-				if err := r.Restart(2); err != nil {
-					t.Fatal(err)
-				}
-			}
-		})
-		equal(eu, us)
 	})
+	eu.await("REGIONS HOME * ALL", "OK")
+	us.shows("role=active")
+	run([]string{eu.Addr(0), eu.Addr(1), us.Addr(0)}, []string{us.Addr(1), eu.Addr(1)}, func() {
+		for i := range 4 { // The shards of a region adopt each change at different times.
+			eu.await(fmt.Sprintf("REGIONS HOME unused%d:* eu", i), "OK")
+			eu.await("REGIONS CONFIRM 1 60000", "1")
+			us.await("REGIONS CONFIRM 1 60000", "1")
+		}
+		for _, r := range []*region{eu, us} {
+			if err := r.Kill(2); err != nil {
+				t.Fatal(err)
+			}
+			r.await("REGIONS CONFIRM 1 60000", "1")
+			if err := r.Restart(2); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+	equal(eu, us)
 }
 
 // A flush arrives slot by slot, so no delta may be held back until all of it has arrived.
