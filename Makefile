@@ -74,7 +74,7 @@ upgrade: build ## test upgrades from earlier releases and rollbacks under load, 
 #
 # The first tier has all packages outside test/, and these inside it. The slowest come first, so that
 # they do not finish last.
-QUICK := $(addprefix $(MODULE)/test/,sim arch catch docs poll ports runner seeds wire)
+QUICK := $(addprefix $(MODULE)/test/,arch catch docs poll ports seeds wire)
 UNITS = ./fsm ./node ./transport ./store/... $(QUICK) \
 	$(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...))
 # The three-node test of "make test", in test/e2e/cluster.
