@@ -249,7 +249,7 @@ func TestRandomFailovers(t *testing.T) {
 }
 
 func TestRandomCrashes(t *testing.T) {
-	for range 6 {
+	for range seeds.Rounds(6) {
 		h := newHistory(t, seeds.New(t), true)
 		h.check()
 		h.checkMissing()

@@ -96,7 +96,7 @@ func TestEditsAgainstModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
 	for round := range 4 {
 		m := model{T: t, Rand: r, v: Empty(Array + Kind(round%2))}
-		for range 400 {
+		for range seeds.Rounds(400) {
 			old, text := m.v, m.check()
 			if r.IntN(100) == 0 {
 				m.v = mustParse(t, text)

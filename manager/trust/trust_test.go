@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/keycost"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -134,6 +135,9 @@ func TestBetween(t *testing.T) {
 
 // TestProof: both sides prove the password over one connection. A proof is worth nothing on another one, and neither is a wrong password.
 func TestProof(t *testing.T) {
+	if testing.Short() {
+		t.Setenv(keycost.Cheap, "yes")
+	}
 	stranger, err := SelfSigned(time.Now())
 	if err != nil {
 		t.Fatal(err)

@@ -36,7 +36,11 @@ func TestLinks(t *testing.T) {
 		case ".md":
 			pages[name] = headings(read(t, name))
 		case ".go", ".sh", ".yml", ".service":
-			code[name] = read(t, name)
+			for line := range strings.Lines(read(t, name)) {
+				if strings.Contains(line, ".md") { // codeLink is slow.
+					code[name] += line
+				}
+			}
 		}
 		return nil
 	})

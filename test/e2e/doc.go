@@ -6,7 +6,8 @@
 // and upgrades. Package security covers TLS and access control, and operations covers startup,
 // configuration and limits. Package cost checks that cross-shard commands do not copy whole values.
 // Package travel compares restored data with its source, and covers atomic restores.
-// Helpers that several of them use are in internal/e2e.
+// Helpers that several of them use are in internal/e2e. In a build with the tag hooks, the tests that
+// call simulation.Run start their servers in simulated time instead of as processes.
 //
 //	go test ./test/e2e/security
 //	go test -p=1 -timeout=40m ./test/e2e/... -e2e.long
