@@ -4,11 +4,11 @@
 #     scripts/lint.sh [--install] [go | other-go | javascript | shell | python]...
 #
 # "go" is the main module as the tests build it, since release 0.1.0. The other kinds are linted
-# since 0.7.0, and their tools are installed only if such a file has changed. --install only
+# since 0.8.0, and their tools are installed only if such a file has changed. --install only
 # installs the tools. They are kept outside the repository, because some contain Go files.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-first_release=6b3bfde base=049ea04
+first_release=6b3bfde base=3e03d74
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/quorate-lint
 export CGO_ENABLED=0
 
