@@ -366,7 +366,7 @@ func (r *region) divide(shards int) {
 // needsClocks skips a test that moves clocks if the server is one that has no hook for it.
 func needsClocks(t *testing.T) {
 	t.Helper()
-	if !slab.Poison || os.Getenv("QUORATE_BIN") != "" {
+	if !slab.Poison {
 		t.Skip("only the server that is built with the tag hooks has a clock that can be moved")
 	}
 }
