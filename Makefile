@@ -99,7 +99,7 @@ ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|Flipp
 RUNNER := $(GO) run ./test/runner $(RUNNERFLAGS)
 TESTFLAGS := $(HOOKS) -vet=off -timeout=30m $(EXTRA_TESTFLAGS)
 SERVERFLAGS := $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -p=1 -parallel=4
-test servertests: export QUORATE_FIRST_RELEASE = skip
+test servertests mutate: export QUORATE_FIRST_RELEASE = skip
 
 test: formatted ## run gofmt, the unit tests, simulated clusters and a three-node failover; needs only Go and make
 	@$(MAKE) --no-print-directory unittests
@@ -183,7 +183,7 @@ catch: ## check that the tests find planted bugs; CATCH_ARGS='-only TEXT' select
 
 .PHONY: mutate
 mutate: ## report random changes to the code that no test notices; MUTATE_ARGS='-seed 2'
-	$(GO) run $(HOOKS) ./test/mutate $(MUTATE_ARGS)
+	$(GO) run $(HOOKS) ./test/mutate '-skip=$(LONGER)' $(MUTATE_ARGS)
 
 e2e: build ## run the long end-to-end tests with real processes and redis-cli
 	$(GO) test -p=1 ./test/e2e/... -e2e.long -timeout 40m -v -count=1

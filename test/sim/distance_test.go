@@ -219,8 +219,8 @@ func TestWriteBehindKeyLock(t *testing.T) {
 	})
 }
 
-// TestMemoryLimitCountsEntriesInFlight checks that only one write crosses maxmemory, as in Redis.
-func TestMemoryLimitCountsEntriesInFlight(t *testing.T) {
+// TestMaxmemoryCountsEntriesInFlight checks that only one write crosses maxmemory, as in Redis.
+func TestMaxmemoryCountsEntriesInFlight(t *testing.T) {
 	atDistance(t, 3, func(t *testing.T, s *distantServer) {
 		const size = 64 << 10
 		s.memory.Store(fsm.MemoryLimit{Max: s.shard.Eviction.UsedMemory() + size*3/2, Policy: fsm.NoEviction})
