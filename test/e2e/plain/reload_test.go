@@ -126,26 +126,24 @@ func reloadSlowly(t *testing.T, options ...string) (*harness.Cluster, <-chan str
 	return c, reply
 }
 
+// The writes must arrive while the file is loading, which takes no simulated time.
 func TestMergingReloadKeepsConcurrentWrites(t *testing.T) {
 	t.Parallel()
-	simulation.Run(t, func(t *testing.T) {
-		c, reply := reloadSlowly(t, "NOFLUSH", "MERGE")
-		conn, writes := e2e.DialNode(t, c, 0), 0
-		for ; writes == 0 || len(reply) == 0; writes++ {
-			e2e.Do(t, conn, "INCR", "counter")
-		}
-		expectSteps(t, conn, [][2]string{{"GET counter", strconv.Itoa(writes)}, {"DBSIZE", "100001"}})
-	})
+	c, reply := reloadSlowly(t, "NOFLUSH", "MERGE")
+	conn, writes := e2e.DialNode(t, c, 0), 0
+	for ; writes == 0 || len(reply) == 0; writes++ {
+		e2e.Do(t, conn, "INCR", "counter")
+	}
+	expectSteps(t, conn, [][2]string{{"GET counter", strconv.Itoa(writes)}, {"DBSIZE", "100001"}})
 }
 
+// Resharding must begin while the file is loading, which takes no simulated time.
 func TestReshardingBeginsDuringReload(t *testing.T) {
 	t.Parallel()
-	simulation.Run(t, func(t *testing.T) {
-		c, reply := reloadSlowly(t)
-		e2e.Must(t, c.Divide(t.Context(), 3))
-		if got := <-reply; got != "OK" {
-			t.Errorf("the reload replies %q", got)
-		}
-		expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"DBSIZE", "100000"}})
-	})
+	c, reply := reloadSlowly(t)
+	e2e.Must(t, c.Divide(t.Context(), 3))
+	if got := <-reply; got != "OK" {
+		t.Errorf("the reload replies %q", got)
+	}
+	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"DBSIZE", "100000"}})
 }
