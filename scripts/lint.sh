@@ -159,7 +159,7 @@ provide go honnef.co/go/tools/cmd/staticcheck@v0.8.2
 provide go github.com/golangci/revgrep/cmd/revgrep@v0.8.0
 for kind; do
 	case $kind in
-	go) check "$first_release" staticcheck -tags hooks ./... ;;
+	go) check "$first_release" env GOGC=400 GOMEMLIMIT=4GiB staticcheck -tags hooks ./... ;;
 	other-go) [[ -n $install_only ]] || lint_other_go ;;
 	javascript) lint_javascript ;;
 	shell) lint_shell ;;
