@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -41,7 +42,7 @@ type delivery struct {
 	take func(ctx context.Context, c *conn, it *item, answers []answer) (done bool, err error)
 	// alone, if set, does with a large value all that is to be done.
 	alone func(ctx context.Context, w *worker, it *item) error
-	large sync.Mutex
+	large simulated.Mutex
 
 	room   *room
 	ready  chan []*item
