@@ -10,6 +10,7 @@
 //   - The trial of a blocking command discards its scratch copy of the keys (fsm/scratch.go).
 //   - An update of a search index discards that index (fsm/search/index.go).
 //   - The apply loop discards the shard's state machine, and rebuilds it (fsm/poison.go).
+//   - Opening a damaged bbolt file discards that file's handle, and fails (store/files.go).
 //
 // Recovering around whole requests would keep more connections open. But connection commands, server
 // commands and requests of other nodes take locks and change state that all connections share, and
