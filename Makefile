@@ -76,13 +76,13 @@ upgrade: build ## test upgrades from earlier releases and rollbacks under load, 
 # they do not finish last.
 QUICK := $(addprefix $(MODULE)/test/,arch catch docs poll ports seeds wire)
 UNITS = ./fsm ./node ./transport ./store/... $(QUICK) \
-	$(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...))
+	$(filter-out $(MODULE)/test/% $(FULL),$(shell $(GO) list ./...))
 # The three-node test of "make test", in test/e2e/cluster.
 FAILOVER := ^TestFailoverTime$$
 # With -short, the long randomized tests run fewer rounds.
 SHORT := -short
 # The packages that are left to .ci/full. .ci/run names those in ALSO that a change concerns.
-FULL := $(addprefix $(MODULE)/test/,bench/% bench console containers course databases examples kubernetes soak)
+FULL := $(addprefix $(MODULE)/,$(shell awk '/^[a-z]/ {print $$1}' .ci/subjects.txt))
 # Every other package in test/ belongs to the second tier, so a new one is tested without being
 # listed. Two run at a time: one of SEQUENTIAL, which must not overlap (see test/e2e/doc.go), and one
 # of SERVERS. Those that need the previous release come last.
@@ -95,6 +95,7 @@ LONGER := $(LONGER)|TestRuns/(append|queue|stream|places|shared)|TestCaptureRuns
 # These packages run again with the race detector, except for the CPU-bound tests in ALONE.
 RACED := ./node/... ./store/... ./transport/... ./config/...
 ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|FlippedIdentity|DamagedBolt|Large|Crowd|UnderTraffic|WitnessFiles
+ALONE := $(ALONE)|EvictionSearch
 # CI sets RUNNERFLAGS and EXTRA_TESTFLAGS.
 RUNNER := $(GO) run ./test/runner $(RUNNERFLAGS)
 TESTFLAGS := $(HOOKS) -vet=off -timeout=30m $(EXTRA_TESTFLAGS)
