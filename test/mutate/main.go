@@ -41,7 +41,8 @@ const (
 	defaultPackages = "./fsm ./store ./internal/dispatch ./node/forward ./node/lending"
 	// defaultTests adds the packages that use the mutated ones, and the tests of whole servers.
 	defaultTests = defaultPackages + " ./node/... ./transport ./regions ./follow ./admin ./archive/... ./server" +
-		" ./test/sim ./test/sim/explore ./test/compat/conversation ./test/e2e/... ./test/regions"
+		" ./test/sim ./test/sim/explore ./test/compat ./test/compat/conversation ./test/e2e/... ./test/regions" +
+		" ./test/jepsen ./test/types"
 )
 
 // options has the settings of a measurement. parseOptions describes them.
@@ -75,7 +76,7 @@ func start() error {
 		return err
 	}
 	// The name is short, because it becomes part of the names of Unix sockets.
-	scratch, err := os.MkdirTemp("", "m")
+	scratch, err := sharedTempDir("", "m")
 	if err != nil {
 		return err
 	}

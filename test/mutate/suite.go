@@ -126,17 +126,27 @@ func hashFiles(paths ...string) (string, error) {
 	return fmt.Sprintf("%x", hash.Sum(nil)), nil
 }
 
+// sharedTempDir is like os.MkdirTemp, but lets all users enter, because some tests run programs as
+// another user.
+func sharedTempDir(parent, pattern string) (string, error) {
+	dir, err := os.MkdirTemp(parent, pattern)
+	if err != nil {
+		return "", err
+	}
+	return dir, os.Chmod(dir, 0o711)
+}
+
 // run runs a test in its own process, with the given mutations turned on.
 func (s *suite) run(t *test, on []*mutation, limit time.Duration) (r trial, err error) {
 	// A test that crashes cannot remove its temporary files.
-	dir, err := os.MkdirTemp(s.scratch, "")
+	dir, err := sharedTempDir(s.scratch, "")
 	if err != nil {
 		return r, err
 	}
 	defer os.RemoveAll(dir)
 	switches := bytes.Repeat([]byte{'0'}, len(s.mutations))
 	record := filepath.Join(dir, "reached")
-	if err := os.WriteFile(record, switches, 0o644); err != nil {
+	if err := errors.Join(os.WriteFile(record, switches, 0o666), os.Chmod(record, 0o666)); err != nil {
 		return r, err
 	}
 	for _, m := range on {
