@@ -82,7 +82,7 @@ FAILOVER := ^TestFailoverTime$$
 # With -short, the long randomized tests run fewer rounds.
 SHORT := -short
 # The packages that are left to .ci/full. .ci/run names those in ALSO that a change concerns.
-FULL := $(addprefix $(MODULE)/,$(shell awk '/^[a-z]/ {print $$1}' .ci/subjects.txt))
+FULL = $(addprefix $(MODULE)/,$(shell awk '/^[a-z]/ {print $$1}' .ci/subjects.txt))
 # Every other package in test/ belongs to the second tier, so a new one is tested without being
 # listed. Two run at a time: one of SEQUENTIAL, which must not overlap (see test/e2e/doc.go), and one
 # of SERVERS. Those that need the previous release come last.
