@@ -16,6 +16,9 @@ import (
 // TestBorrowedOrNot runs random commands and transactions on borrowed keys, of one client or several that go together, and the same on a group
 // that has all keys: replies and values are the same. Locked keys often have an expiry, and
 // both shards may restart from a snapshot between any two steps of the protocol.
+//
+// Some transactions have a script that lacks a key. The first of them and all later ones in its
+// batch must have no effect, and only those that lack the key may request it.
 func TestBorrowedOrNot(t *testing.T) {
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -35,6 +38,7 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 	all.Add(0, hashslot.Count-1)
 	*rest = *all
 	rest.Remove(slot)
+	rest.Remove(hashslot.Of([]byte(foreignKey)))
 	groups := newLendingGroups(t)
 	g, home, whole := groups[0], groups[1], groups[2]
 	for i, slots := range []*SlotSet{lends, rest, all} {
@@ -53,6 +57,7 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 		units := make([]*Unit, 1+max(0, r.IntN(6)-2))
 		var steps []Op
 		var keys []NeededKey
+		lacks := make([]bool, len(units))
 		for i := range units {
 			ops := make([]Op, 1+r.IntN(3))
 			for i := range ops {
@@ -60,6 +65,14 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 				for _, key := range linkedKeys(whole.lead, &ops[i]) { // A first run would request them.
 					keys = append(keys, NeededKey{DB: ops[i].DB, Key: []byte(key), Writes: true})
 				}
+				if r.IntN(8) == 0 {
+					ops[i] = onceOf(x, ops[i])
+				}
+			}
+			if lacks[i] = len(units) > 1 && r.IntN(6) == 0; lacks[i] {
+				ops = slices.Insert(ops, r.IntN(len(ops)+1), scriptOf([]Op{opOf("GET "+foreignKey, 0)}))
+			} else if r.IntN(6) == 0 { // It needs a savepoint, but lacks nothing.
+				ops = append(ops, scriptOf([]Op{opOf("INCR b", 0)}))
 			}
 			op := Op{Tx: ops, Slot: -1}
 			if len(ops) == 1 {
@@ -89,13 +102,27 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 			t.Fatalf("%v isn't lent", keys)
 		}
 		loan.Group = 1
-		want := whole.apply(now, steps...)
+		if first := slices.Index(lacks, true); first >= 0 {
+			steps = steps[:first]
+		}
+		anyKey := []Op{internalOp("#anykey")}
+		want := whole.apply(now, append(anyKey, steps...)...)
 		all := Together(units, Borrowed{Tx: tx, Loans: []Loan{loan}})
+		all.Ops = append(anyKey, all.Ops...)
 		got := home.apply(now, all.Ops...)
-		ran := 0
+		all.Ops = all.Ops[1:]
 		for i, outcome := range all.Apart(units) {
-			if got += string(units[i].Reply.Buf); outcome == TxRan {
-				ran++
+			reply, wantOutcome, wantKeys := units[i].Reply.Buf, TxRan, ""
+			switch {
+			case i < len(steps):
+				got += string(reply)
+			case lacks[i]:
+				wantKeys = "0:" + foreignKey + ":false"
+			default:
+				wantOutcome = TxAgain
+			}
+			if status := units[i].Ops[0].Result.Status; outcome != wantOutcome || (status == NeedsKeys) != lacks[i] || wantedNames(reply) != wantKeys {
+				t.Fatalf("%d: transaction %d of %q has the outcome %d, the status %d and the reply %q", n, i, home.last, outcome, status, reply)
 			}
 		}
 		mayRestart(g)
@@ -103,7 +130,7 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 		number, changed := home.lead.KeyLoans.Owed(tx.ID, 1)
 		g.apply(now, TakeBack(tx.ID, number, changed))
 		home.apply(now, Paid(tx.ID, 1), Tick())
-		if got != want || ran != len(units) {
+		if got != want {
 			t.Fatalf("%d: %q replies\n%q with borrowed keys, and\n%q without", n, home.last, got, want)
 		}
 		for _, k := range keys {

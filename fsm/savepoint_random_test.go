@@ -104,8 +104,17 @@ func drawAttempts(x *generator) []Op {
 		return []Op{command()}
 	}
 	calls, neighbors := commands(4), commands(2)
+	for i := range neighbors {
+		if x.r.IntN(2) == 0 { // The stored reply must be rolled back too.
+			neighbors[i] = onceOf(x, neighbors[i])
+		}
+	}
 	place := x.r.IntN(len(neighbors) + 1)
+	once, wrapped := onceOf(x, Op{}), x.r.IntN(2) == 0 // All attempts have the same ID.
 	attempt := func(calls []Op) Op {
+		if len(neighbors) == 0 && wrapped {
+			return Op{Cmd: once.Cmd, Args: slices.Concat(once.Args, scriptOf(calls).Args), Slot: -1}
+		}
 		if len(neighbors) == 0 {
 			return scriptOf(calls)
 		}
@@ -117,6 +126,12 @@ func drawAttempts(x *generator) []Op {
 		all = append(all, attempt(slices.Insert(failing, x.r.IntN(len(failing)+1), opOf("GET "+foreignKey, 0))))
 	}
 	return append(all, attempt(calls))
+}
+
+// onceOf wraps a command in ONCE, with a new ID.
+func onceOf(x *generator, op Op) Op {
+	args := [][]byte{[]byte("ONCE"), fmt.Append(nil, x.r.Uint64()), OnceHead(2, 60_000, 1<<30, "")}
+	return Op{Cmd: lookupCommand(args), Args: append(args, op.Args...), DB: op.DB, Slot: -1}
 }
 
 // scriptOf returns a script that runs the commands in database 0, and declares none of their keys.
