@@ -208,6 +208,47 @@ func TestCaptureAcrossShards(t *testing.T) {
 	}
 }
 
+// TestCaptureFollowsSlots keeps a copy of the keys from the stream while their slots change shards.
+// A reader must get a reset if a slot is reassigned without its keys, and in no other case.
+func TestCaptureFollowsSlots(t *testing.T) {
+	c, r := newCaptureShards(t), rand.New(rand.NewPCG(seeds.New(t), 2))
+	copied, data := map[string]string{}, map[string]string{}
+	for i := range 150 {
+		key, to, wantResets := fmt.Sprint("k", r.IntN(4)), c.shards[r.IntN(3)], 0
+		from, slots := c.owner(key), &SlotSet{}
+		slots.Add(hashslot.Of([]byte(key)), hashslot.Of([]byte(key)))
+		c.serial++
+		switch epoch := uint64(1 + c.serial); {
+		case r.IntN(2) == 0:
+			data[key] = strconv.Itoa(i)
+			c.do("SET %s %d", key, i)
+		case from == to: // A migration is canceled.
+			owned := *from.lead.owned
+			from.apply(c.now, Seal(slots)...)
+			from.apply(c.now, Lift(from.lead.Index(), &owned, epoch)...)
+		case r.IntN(2) == 0:
+			c.migrate(key, to)
+		default:
+			rest := *from.lead.owned
+			rest.Remove(hashslot.Of([]byte(key)))
+			from.apply(c.now, append(Own(&rest, epoch), Purge(slots, 100)...)...)
+			to.apply(c.now, Gain(slots, epoch)...)
+			delete(data, key)
+			wantResets = 1
+		}
+		c.drain()
+		entries, resets := c.entries(), 0
+		for _, e := range entries {
+			if copied[e["key"]] = e["value"]; e["op"] == "reset" && e["event"] == "slots" {
+				copied, resets = maps.Clone(data), resets+1
+			}
+		}
+		if !maps.Equal(copied, data) || resets != wantResets {
+			t.Fatalf("step %d: after %q, the copy is %v; want %v and %d resets", i, summarize(entries), copied, data, wantResets)
+		}
+	}
+}
+
 func TestCaptureAtCoordinatingShard(t *testing.T) {
 	c := newCaptureShards(t)
 	participant, coordinator := c.shards[0], c.shards[2]
