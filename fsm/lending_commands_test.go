@@ -12,8 +12,9 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// In these templates, L, Z, S, X and B are keys of a list, sorted set, set, stream and large string. K is
-// any key, N a small number, and V a rising one. "|" separates alternatives, and "~" their words.
+// In these templates, L, Z, S, X and B are keys of a list, sorted set, set, stream and large string,
+// and K is any of them. C is a counter, H a hash, N a small number, and V a rising one. "|" separates
+// alternatives, and "~" their words.
 var (
 	excerptTemplates = []string{
 		"LMOVE L L LEFT|RIGHT LEFT|RIGHT", "BRPOPLPUSH L L 0", "BLPOP|BRPOP L L 0", "LMPOP 2 L L LEFT|RIGHT |COUNT~N",
@@ -40,12 +41,17 @@ type comparison struct {
 	sent   map[sending]int
 }
 
-func newComparison(t *testing.T, r *rand.Rand, sent map[sending]int) *comparison {
+func emptyComparison(t *testing.T, r *rand.Rand, sent map[sending]int) *comparison {
 	c := &comparison{Rand: r, t: t, shards: lendingGroups(t, Options{Shard: true}), now: lendingNow, number: 20, sent: sent}
 	c.whole = &lendingGroup{t: t, lead: New(Options{Databases: 16}), far: New(Options{Databases: 16})}
 	c.whole.lead.Events = func(_ byte, event string, db int, key []byte) {
 		c.whole.events = append(c.whole.events, fmt.Sprintf("%s %d %s", event, db, key))
 	}
+	return c
+}
+
+func newComparison(t *testing.T, r *rand.Rand, sent map[sending]int) *comparison {
+	c := emptyComparison(t, r, sent)
 	for _, g := range c.shards {
 		ops := []Op{step(t, 0, "SETRANGE", g.key("B"), "70000", "x"), step(t, 0, "XGROUP", "CREATE", g.key("X"), "g", "0", "MKSTREAM")}
 		for i := range 20 {
@@ -67,7 +73,7 @@ func (c *comparison) command(templates []string) Op {
 			switch word {
 			case "K":
 				word = c.shards[c.IntN(3)].key(string("LZSXB"[c.IntN(5)]))
-			case "L", "Z", "S", "X", "B":
+			case "L", "Z", "S", "X", "B", "C", "H":
 				word = c.shards[c.IntN(3)].key(word)
 			case "N":
 				word = fmt.Sprint(1 + c.IntN(5))
@@ -206,6 +212,73 @@ func TestCommandsInWriteBacks(t *testing.T) {
 	}
 	if sent[sendsExcerpt] == 0 || sent[sendsNothing] == 0 {
 		t.Errorf("not every way of sending a key was used: %v", sent)
+	}
+}
+
+// activeRegion is a shard of an active-active database, and another region that exchanges deltas
+// with it.
+type activeRegion struct {
+	*writers
+	g *lendingGroup
+}
+
+func newActiveRegion(g *lendingGroup, now int64) activeRegion {
+	w := newWriters(g.t, 2)
+	g.apply(now, Stand(Standing{}))
+	g.apply(now, Stand(RegionOf(w.all[0].leader).State().Standing))
+	w.all[0].leader, w.all[0].follower, w.after[[2]int{0, 1}] = g.lead, g.far, g.lead.Index()
+	return activeRegion{w, g}
+}
+
+func (a activeRegion) exchange(now int64) {
+	a.all[0].index, a.all[0].now, a.all[1].now = a.g.lead.Index(), now, now
+	a.sync(false)
+}
+
+// TestWriteBacksAmongRegions is like TestCommandsInWriteBacks for an active-active database, in
+// which another region writes concurrently. The merged result must not depend on the number of
+// shards, and must be the same in both regions.
+func TestWriteBacksAmongRegions(t *testing.T) {
+	writes := []string{
+		"INCRBY|INCRBY|SET C N", "INCRBY|SET C N", "HINCRBY|HSET H f|g N", "HDEL H f", "SADD|SREM S N N",
+		"ZINCRBY|ZADD Z N m", "RPUSH L V V", "LPOP L", "DEL C|H|Z|L",
+	}
+	c := emptyComparison(t, rand.New(rand.NewPCG(seeds.New(t), 0)), map[sending]int{})
+	single, regions := newActiveRegion(c.whole, c.now), map[uint32]activeRegion{}
+	for _, g := range c.shards {
+		regions[g.id] = newActiveRegion(g, c.now)
+	}
+	for i := range seeds.Rounds(240) {
+		for range c.IntN(30) {
+			op := c.command(writes)
+			op.DB = c.IntN(4) / 3
+			single.all[1].apply(0, op)
+			regions[c.shardOf(op.Args[1])].all[1].apply(0, op)
+		}
+		// The same writes run before and after a command that may involve all shards.
+		op, around := c.transaction([]string{"FLUSHDB", "SMOVE S S N"}), c.transaction(writes).Tx
+		op.Tx = slices.Concat(around, op.Tx[:1], around[c.IntN(2):])
+		history := ""
+		for i := range op.Tx {
+			op.Tx[i].DB = c.IntN(4) / 3
+			history += fmt.Sprintf("%d %s\n", op.Tx[i].DB, op.Tx[i].Args)
+		}
+		replies, _ := c.run(txOf(i+1), []*Op{op})
+		if want := c.whole.apply(c.now, Op{Tx: op.Tx, Slot: -1}); replies[0] != want {
+			t.Fatalf("%sgot %q, want %q", history, replies[0], want)
+		}
+		c.now += 10
+		single.exchange(c.now)
+		for _, g := range c.shards {
+			regions[g.id].exchange(c.now)
+			for db := range 2 {
+				for _, name := range strings.Split("CHSZL", "") {
+					for _, p := range regions[g.id].all {
+						compareKey(t, []byte(history), p.leader, c.whole.lead, db, []byte(g.key(name)), c.now)
+					}
+				}
+			}
+		}
 	}
 }
 

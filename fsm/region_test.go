@@ -49,7 +49,11 @@ func newTwoRegions(t *testing.T) *twoRegions {
 
 func askPair(p *pair, q *pieces.Question) *pieces.Answer {
 	p.t.Helper()
-	u := &Unit{Ops: []Op{Ask(0, q.Append(nil))}, Reply: &resp.Writer{Proto: 2}}
+	slot := 0
+	for slot < hashslot.Count-1 && !p.follower.serves(slot) {
+		slot++
+	}
+	u := &Unit{Ops: []Op{Ask(uint16(slot), q.Append(nil))}, Reply: &resp.Writer{Proto: 2}}
 	p.follower.Read(u, 0, 1) // which has what the leader has
 	a, err := pieces.ParseAnswer(u.Reply.Buf[resp.HeadLen(u.Reply.Buf) : len(u.Reply.Buf)-2])
 	if err != nil {
