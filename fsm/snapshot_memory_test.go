@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -47,6 +48,63 @@ func TestAbortedSnapshot(t *testing.T) {
 		}
 		aborted.Release()
 		same(t, m, reference)
+	}
+}
+
+// TestSnapshotAsksForItsMemory runs writes on large values with and without an open snapshot. The
+// snapshot must have asked for what the write allocates because of it, or the process could run out
+// of memory before the snapshot is aborted.
+func TestSnapshotAsksForItsMemory(t *testing.T) {
+	var asked int64
+	options := plain
+	options.Room = func(int64) bool { return true }
+	options.Spare = func(bytes int64) int64 { asked += bytes; return 0 }
+	with, without := &writeBench{m: New(options)}, &writeBench{m: New(options)}
+	allocated := func(x *writeBench, line string) int64 {
+		var before, after runtime.MemStats
+		x.units = nil
+		x.unit(line, "", 0)
+		runtime.ReadMemStats(&before)
+		x.apply(true)
+		runtime.ReadMemStats(&after)
+		if reply := x.units[0].Reply.Buf; reply[0] == '-' {
+			t.Fatalf("%.80s: %s", line, reply)
+		}
+		return int64(after.TotalAlloc - before.TotalAlloc)
+	}
+	// repeat joins a format for the numbers below n, in the given steps.
+	repeat := func(format string, n, step int) string {
+		var b []byte
+		for i := 0; i < n; i += step {
+			b = fmt.Appendf(b, format, i)
+		}
+		return string(b)
+	}
+	const n = 40_000
+	for _, line := range []string{
+		"RPUSH l" + repeat(" %01000d a b", 4000, 1), "SADD t" + repeat(" m%d", n, 1), "HSET h" + repeat(" f%d v", n, 1),
+		"ZADD z" + repeat(" %[1]d m%[1]d", n, 1), "SETRANGE s 2000000 x", "SETRANGE small 60000 x",
+	} {
+		allocated(with, line)
+		allocated(without, line)
+	}
+	for _, c := range []struct {
+		line   string
+		narrow bool // It must not ask for as much as the whole value.
+	}{
+		{"LSET l 6000 x", true}, {"LPOP l", true}, {"LREM l 1 a", true}, {"LREM l -2000 a", false}, {"LREM l 0 b", false},
+		{"SADD t new", true}, {"SPOP t", true}, {"SREM t" + repeat(" m%d", n, 100), false}, {"SPOP t 2000", false},
+		{"HSET h f1 w", true}, {"HDEL h" + repeat(" f%d", n, 100), false},
+		{"ZADD z 0.5 m9", true}, {"ZPOPMAX z 2000", false}, {"ZREMRANGEBYRANK z 0 2000", false},
+		{"SETRANGE s 5 y", false}, {"SETRANGE small 5 y", true}, {"DEL s", false},
+	} {
+		s := with.m.BeginSnapshot()
+		asked = 0
+		cost := allocated(with, c.line) - allocated(without, c.line)
+		const overhead = 32 << 10 // For the record of the slot. The allocator also rounds sizes up.
+		if s.Release(); cost > asked+asked/8+overhead || c.narrow && asked > 1<<20 {
+			t.Errorf("%.40s: the snapshot has cost %d bytes, and asked for %d", c.line, cost, asked)
+		}
 	}
 }
 
