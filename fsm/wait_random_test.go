@@ -43,7 +43,8 @@ type waitModel struct {
 	served  int
 }
 
-var waitKeys = []string{"a", "b", "c", "x"}
+// The first three keys hold lists or sorted sets, x a stream, and l a lease.
+var waitKeys = []string{"a", "b", "c", "x", "l"}
 
 // TestBlockedClients checks that clients are served in order, never from locked keys, and as soon
 // as their keys are ready and unlocked.
@@ -53,7 +54,6 @@ func TestBlockedClients(t *testing.T) {
 		w := &waitModel{Rand: r, t: t, m: newPair(t, Options{}).leader, now: scriptTime, locks: map[string]Across{}}
 		steps := []func(){w.block, w.block, w.write, w.write, w.pushAhead, w.toggleLock, w.leave, w.serve}
 		for range 150 {
-			w.now += together + 1
 			steps[r.IntN(len(steps))]()
 			w.check()
 		}
@@ -89,7 +89,8 @@ func (w *waitModel) locked(keys ...string) bool {
 func unitOf(ops ...Op) *Unit { return &Unit{Ops: ops, Reply: &resp.Writer{Proto: 2}} }
 
 func (w *waitModel) commit(units ...*Unit) {
-	entry := AppendHeader(nil, Header{Rules: rules.Newest, Time: w.now})
+	entry := AppendHeader(nil, Header{Rules: rules.Newest, Time: w.now, Expire: len(waitKeys)})
+	units = append([]*Unit{unitOf(LeaseClockReading(1, 0))}, units...)
 	for _, u := range units {
 		entry, _ = AppendUnit(entry, u, 0, w.now, w.m.Index())
 	}
@@ -98,16 +99,31 @@ func (w *waitModel) commit(units ...*Unit) {
 	}
 }
 
+func (w *waitModel) read(line string) string {
+	u := unitOf(opOf(line, 0))
+	w.m.Read(u, w.now, 1)
+	return string(u.Reply.Buf)
+}
+
+// tick advances the time so far that the next client arrives after all others, whatever its number.
+func (w *waitModel) tick() {
+	w.now += together + 1
+	w.commit()
+	w.m.Waiting.ComeDue(w.now)
+}
+
 // ready reports whether a key would end the wait of a client that is first in its queue.
 func (w *waitModel) ready(c *blockedClient, key string) bool {
 	e := w.m.ks.DB(0).Find(hashslot.Of([]byte(key)), []byte(key))
 	switch {
 	case !slices.Contains(c.keys, key) || w.locked(key, c.target):
 		return false
+	case key == "l":
+		return e == nil
+	case strings.Contains(c.line, "CLAIM") && strings.HasPrefix(w.read("XPENDING x g IDLE 20 - + 1"), "*1"):
+		return true
 	case strings.HasPrefix(c.line, "XREADGROUP"): // It also ends if the stream or the group is gone.
-		u := unitOf(opOf("XINFO GROUPS "+key, 0))
-		w.m.Read(u, w.now, 1)
-		return !strings.Contains(string(u.Reply.Buf), "lag\r\n:0\r\n")
+		return !strings.Contains(w.read("XINFO GROUPS x"), "lag\r\n:0\r\n")
 	case e == nil || e.Kind() != c.kind:
 		return false
 	}
@@ -125,8 +141,13 @@ func (w *waitModel) block() {
 		{line: "BZPOPMIN " + a + " " + b + " 0", keys: []string{a, b}, kind: keyspace.KindZSet},
 		{line: fmt.Sprint("XREAD BLOCK 0 STREAMS x ", scriptTime+w.m.Index()), keys: []string{"x"}, kind: keyspace.KindStream},
 		{line: "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS x >", keys: []string{"x"}, kind: keyspace.KindStream},
+		{line: "XREADGROUP GROUP g c COUNT 1 BLOCK 0 CLAIM 20 STREAMS x >", keys: []string{"x"}, kind: keyspace.KindStream},
+		{line: fmt.Sprintf("LEASE ACQUIRE l holder%d 9000 WAIT 9000", w.m.Index()), keys: []string{"l"}},
 		{line: "remote " + a, keys: []string{a}, kind: keyspace.KindList, place: &Watch{Looks: true}},
-	}[w.IntN(8)]
+	}[w.IntN(10)]
+	if c.keys[0] != "l" { // A lease goes to its clients in their exact order of arrival.
+		w.tick()
+	}
 	if w.serve(); w.locked(c.keys...) || w.locked(c.target) {
 		return
 	}
@@ -154,11 +175,13 @@ func (w *waitModel) block() {
 
 func (w *waitModel) write() {
 	key := w.pick(waitKeys...)
-	line := w.pick("RPUSH @ 1", "RPUSH @ 1 2 3", "ZADD @ 1 m 2 n", "DEL @", "DEL @", "LPOP @")
-	if key == "x" {
+	line := w.pick("RPUSH @ 1", "RPUSH @ 1 2 3", "ZADD @ 1 m 2 n", "DEL @", "DEL @", "LPOP @", "PEXPIRE @ 8")
+	if key == "l" {
+		line = "DEL @"
+	} else if key == "x" {
 		add := fmt.Sprint("XADD @ ", scriptTime+w.m.Index()+1, " f v")
 		create := "XGROUP CREATE @ g 0 MKSTREAM"
-		line = w.pick(add, add, add, create, create, "XGROUP DESTROY @ g", "DEL @", "SET @ v")
+		line = w.pick(add, add, add, create, create, "XGROUP DESTROY @ g", "DEL @", "SET @ v", "PEXPIRE @ 8")
 	}
 	if len(w.locks) == 0 && w.IntN(20) == 0 {
 		line = w.pick("FLUSHDB", "RENAME a b")
@@ -203,6 +226,7 @@ func (w *waitModel) toggleLock() {
 			w.note("unlock", key)
 			delete(w.locks, key)
 			w.commit(unitOf(TakeBack(tx.ID, 0, nil)))
+			w.commit() // The key may have expired while it was locked.
 			return
 		}
 	}
@@ -301,9 +325,13 @@ func (w *waitModel) checkClaimed(units []*Unit, limit int, serves func(*blockedC
 	if len(units) > limit {
 		w.fail("%d clients were claimed instead of %d", len(units), limit)
 	}
+	if len(units) > 0 && !w.m.Waiting.Waiters().Due() {
+		w.fail("reads may overtake the claimed clients")
+	}
 	for _, u := range units {
 		i, key := w.position(u), u.Waiter.on.key
-		if c := w.clients[i]; !serves(c, key) || w.locked(key, c.target) {
+		// The time at which CLAIM can succeed is only a lower bound.
+		if c := w.clients[i]; !serves(c, key) && !strings.Contains(c.line, "CLAIM") || w.locked(key, c.target) {
 			w.fail("%q was claimed for %s, which cannot serve it", c.line, key)
 		}
 		for _, earlier := range w.clients[:i] {
@@ -342,6 +370,9 @@ func (w *waitModel) check() {
 		}
 		if keys += min(len(queue), 1); waiters.Expects(0, []byte(key)) != (len(queue) > 0) {
 			w.fail("Expects is wrong for %s, which has %d clients", key, len(queue))
+		}
+		if key == "l" && waiters.AwaitDeletion() != (len(queue) > 0) {
+			w.fail("AwaitDeletion is wrong for %d clients", len(queue))
 		}
 		if has(func(c *blockedClient) bool { return strings.HasPrefix(c.line, "XREADGROUP") }) {
 			groups++
