@@ -3,6 +3,7 @@ package store
 import (
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -85,6 +86,30 @@ func TestCrammed(t *testing.T) {
 	g.Snapshots.logBytes.Store(249)
 	if refused(op("SET")) {
 		t.Error("a snapshot would bring nothing, and SET is refused")
+	}
+}
+
+// TestSnapshotsTakeTurns checks that shards write their snapshots at the same time if all fit on the
+// disk, and otherwise one after another. A closed shard does not wait.
+func TestSnapshotsTakeTurns(t *testing.T) {
+	for room, together := range map[int64]int{-1: 1, 0: 3, 1: 3} {
+		synctest.Test(t, func(t *testing.T) {
+			disk, stopped, began := &Disk{turn: make(chan struct{}, 1)}, make(chan struct{}), make(chan func(), 3)
+			disk.logRoom.Store(room)
+			for range 3 {
+				go func() { began <- (&Snapshots{disk: disk, stopped: stopped}).takeTurn() }()
+			}
+			expect := func(when string, want int) {
+				if synctest.Wait(); len(began) != want {
+					t.Errorf("with %d bytes to spare, %d snapshots run %s, want %d", room, len(began), when, want)
+				}
+			}
+			expect("at first", together)
+			(<-began)()
+			expect("after one has ended", min(together, 2))
+			close(stopped)
+			expect("after Close", 2)
+		})
 	}
 }
 

@@ -1,8 +1,12 @@
 package store
 
 import (
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // TestGatherer: for whom an entry is held back, and for whom not any more.
@@ -114,4 +118,36 @@ func TestCrowding(t *testing.T) {
 	if !c.short() {
 		t.Error("looked again at once")
 	}
+}
+
+// slowLog is a log whose writes take a millisecond.
+type slowLog struct{ raft.LogStore }
+
+func (l slowLog) StoreLogs(logs []*raft.Log) error {
+	time.Sleep(time.Millisecond)
+	return l.LogStore.StoreLogs(logs)
+}
+
+// TestClientsShareEntries checks that, by default, two clients that write continually end up in the
+// same entries instead of taking turns.
+func TestClientsShareEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const writes = 40
+		g := openGroups(t, 1, func(o *GroupOptions) { o.Replica.Files.Log = slowLog{o.Replica.Files.Log} })[0]
+		before := g.lastIndex()
+		var clients sync.WaitGroup
+		for client := range time.Duration(2) {
+			clients.Go(func() {
+				for range writes {
+					time.Sleep((1 + client) * 100 * time.Microsecond)
+					if _, err := doLines(g, "INCR n"); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		if clients.Wait(); g.lastIndex()-before > writes*5/4 {
+			t.Errorf("two clients with %d writes each took %d entries", writes, g.lastIndex()-before)
+		}
+	})
 }

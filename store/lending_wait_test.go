@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -118,6 +120,51 @@ func TestLentForTooLong(t *testing.T) {
 	l.run(tx, loan, "SET "+k+" v")
 	if reply, err := doLines(l.g, "GET "+k); reply != "$1\r\nv\r\n" || err != nil {
 		t.Errorf("afterwards there is %q %v", reply, err)
+	}
+}
+
+// TestStuckLocks checks how long commands and the lock on all keys wait for a key lock. They wait
+// longer while its coordinating shard vouches for it, but not forever.
+func TestStuckLocks(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		other         uint64 // It is added to the number of the lock that is vouched for.
+		vouched       time.Duration
+		stuck, failed time.Duration // From when LockAllKeys does not try, and a command fails.
+	}{
+		{"no answer", 0, 0, stuckLock, lockWaitTimeout},
+		{"another lock progresses", 1, time.Minute, stuckLock, lockWaitTimeout},
+		{"the answers end", 0, 10 * time.Second, 10*time.Second + stuckLock, 10*time.Second + stuckLock},
+		{"it never ends", 0, time.Minute, longestLock, longestLock},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := openFailing(t, nil)
+			loan, err := g.Lend(t.Context(), fsm.Across{ID: idOf(1), Node: "a", Home: 2}, neededKeys(true, "k"), nil)
+			must(t, err)
+			began, failed := time.Now(), make(chan time.Duration, 1)
+			go func() {
+				if _, err := doLines(g, "GET k"); !errors.Is(err, ErrLent) {
+					t.Errorf("%s: the command gets %v", c.name, err)
+				}
+				failed <- time.Since(began)
+			}()
+			go func() {
+				for time.Since(began) <= c.vouched && c.vouched > 0 {
+					if g.Vouch([]uint64{loan.Number + c.other}); !retry.Sleep(t.Context(), time.Second) {
+						return
+					}
+				}
+			}()
+			for i, want := range []error{context.DeadlineExceeded, ErrLent} {
+				time.Sleep(time.Until(began.Add(c.stuck - time.Second/2 + time.Duration(i)*time.Second)))
+				if err := g.LockAllKeys(t.Context(), AllKeysLock{Holder: 1}); !errors.Is(err, want) {
+					t.Errorf("%s: after %v, LockAllKeys returns %v, want %v", c.name, time.Since(began), err, want)
+				}
+			}
+			if after := <-failed; after < c.failed || after > c.failed+time.Second/2 {
+				t.Errorf("%s: the command fails after %v, want %v", c.name, after, c.failed)
+			}
+		})
 	}
 }
 

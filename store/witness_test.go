@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -120,6 +121,61 @@ func TestLentRefuses(t *testing.T) {
 	}
 }
 
+// heldReads is a store of snapshots that cannot be opened until let is closed.
+type heldReads struct {
+	raft.SnapshotStore
+	let chan struct{}
+}
+
+func (h heldReads) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	<-h.let
+	return h.SnapshotStore.Open(id)
+}
+
+// TestLentCloses checks that files are closed when they are idle, and by Close, which refuses new
+// requests while it waits for the running ones.
+func TestLentCloses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, l, nodes := &faults{}, &Lent{}, []string{"a", "b", "c"}
+		r := &Replica{files: faultyFiles(t, f)}
+		id := aSnapshot(t, r.files.Snapshots, 1, 1)
+		part := func(by string) error { return errOf(l.Part(t.Context(), r, by, id, 0)) }
+		for range 2 {
+			must(t, part("a"))
+			if time.Sleep(downloadIdleTimeout - time.Second); f.open.Load() != 1 {
+				t.Error("a file in use was closed")
+			}
+		}
+		if time.Sleep(2 * time.Second); f.open.Load() != 0 || len(l.by) != 0 {
+			t.Error("an idle download remains")
+		}
+
+		held := heldReads{r.files.Snapshots, make(chan struct{})}
+		r.files.Snapshots = held
+		running, late := make(chan error, len(nodes)), make(chan error, len(nodes))
+		for _, by := range nodes {
+			go func() { running <- part(by) }()
+		}
+		synctest.Wait()
+		go l.Close()
+		synctest.Wait()
+		for _, by := range nodes {
+			go func() { late <- part(by) }()
+		}
+		synctest.Wait()
+		close(held.let)
+		for range nodes {
+			must(t, <-running)
+			if err := <-late; !errors.Is(err, ErrClosed) {
+				t.Errorf("a request during Close: %v", err)
+			}
+		}
+		if synctest.Wait(); f.open.Load() != 0 {
+			t.Errorf("%d files are still open", f.open.Load())
+		}
+	})
+}
+
 // badSource is a source whose connection breaks now and then.
 type badSource struct {
 	content []byte
@@ -141,6 +197,7 @@ func (s *badSource) Part(_ context.Context, _ string, offset int64) ([]byte, err
 // TestFetchGoesOn has a witness fetch a snapshot over a link that breaks all the time, and give up when it is in vain.
 func TestFetchGoesOn(t *testing.T) {
 	content := randomBytes(1050)
+	var stop context.CancelFunc
 	for _, c := range []struct {
 		what  string
 		size  int
@@ -166,14 +223,28 @@ func TestFetchGoesOn(t *testing.T) {
 			}
 			return nil
 		}, false, 100},
+		{"the witness stops", len(content), func(asked int) error {
+			if asked > 5 {
+				stop()
+				return context.Canceled
+			}
+			return nil
+		}, false, 6},
 		{"it is shorter than was said", len(content) + 1, func(int) error { return nil }, false, 12},
 		{"it is longer", len(content) - 1, func(int) error { return nil }, false, 11},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &badSource{content: content}
-				s.fails = func() error { return c.fails(s.asked) }
-				w := &Witness{Replica: &Replica{log: hclog.NewNullLogger()}, fetching: t.Context()}
+				s.fails = func() error {
+					if s.asked > 2*c.asked {
+						t.Fatal("the witness does not give up")
+					}
+					return c.fails(s.asked)
+				}
+				w := &Witness{Replica: &Replica{log: hclog.NewNullLogger()}}
+				w.fetching, stop = context.WithCancel(t.Context())
+				defer stop()
 				var got bytes.Buffer
 				began := time.Now()
 				err := w.copy(&got, s, &raft.SnapshotMeta{ID: "x", Size: int64(c.size)})
