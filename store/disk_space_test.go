@@ -2,8 +2,11 @@ package store
 
 import (
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -89,7 +92,7 @@ func TestCrammed(t *testing.T) {
 	}
 }
 
-// TestSnapshotsTakeTurns checks that shards write their snapshots at the same time if all fit on the
+// TestSnapshotsTakeTurns checks that shards write their snapshots concurrently if all fit on the
 // disk, and otherwise one after another. A closed shard does not wait.
 func TestSnapshotsTakeTurns(t *testing.T) {
 	for room, together := range map[int64]int{-1: 1, 0: 3, 1: 3} {
@@ -110,6 +113,45 @@ func TestSnapshotsTakeTurns(t *testing.T) {
 			close(stopped)
 			expect("after Close", 2)
 		})
+	}
+}
+
+// fixedRoom is a log that accepts so many more bytes.
+type fixedRoom struct {
+	raft.LogStore
+	room int64
+}
+
+func (l fixedRoom) Room() int64 { return l.room }
+
+// TestShortages checks which batches each shortage refuses, whether it is of this node's disk or of
+// a majority, and that queued requests are checked again.
+func TestShortages(t *testing.T) {
+	grows, frees, internal := opOf("SET k v"), opOf("DEL k"), fsm.Tick()
+	for _, c := range []struct {
+		ops  []fsm.Op
+		from Shortage // The least one that refuses it.
+	}{
+		{[]fsm.Op{grows}, Short},
+		{[]fsm.Op{frees, grows}, Short},
+		{[]fsm.Op{opOf("DEL " + strings.Repeat("k", lastEntries/4))}, Short},
+		{[]fsm.Op{frees}, Spent},
+		{[]fsm.Op{internal}, Spent + 1},
+	} {
+		for local, room := range map[Shortage]int64{Enough: 0, Short: lastEntries, Spent: lastEntries - 1} {
+			for majority := range Spent + 1 {
+				sn := &Snapshots{disk: &Disk{started: time.Now().Add(time.Hour)}, logStore: fixedRoom{room: room}, estimate: &sizeEstimate{}}
+				sn.disk.full.Store(local != Enough)
+				sn.estimate.majority.Store(int32(majority))
+				u := &fsm.Unit{Ops: c.ops}
+				q, unlock := &request{unit: u, done: make(chan error, 1)}, &request{unit: u, position: &queuePosition{always: true}}
+				kept := sn.dropTooLate([]*request{q, unlock})
+				refused := len(q.done) == 1 && <-q.done == ErrNoSpace
+				if refused != (max(local, majority) >= c.from) || refused == slices.Contains(kept, q) || !slices.Contains(kept, unlock) {
+					t.Errorf("%d operations, shortages %d and %d: refused is %v, and %d are kept", len(c.ops), local, majority, refused, len(kept))
+				}
+			}
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,6 +153,13 @@ func faultyFiles(t *testing.T, f *faults) *Files {
 	return &Files{Log: store, Stable: store, Snapshots: faultySnapshots{snapshots, f}, Close: func() error { return nil }}
 }
 
+// uncache makes a replica read its entries from its files.
+func uncache(c *logCache) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clear()
+}
+
 // describe summarizes the content of faultyFiles, including unfinished snapshots.
 func describe(files *Files) string {
 	first, _ := files.Log.FirstIndex()
@@ -225,6 +233,13 @@ func TestFilesFail(t *testing.T) {
 			fill := func(*fsm.Machine, fsm.Options) error { return f.Log.(faultyStore).next() }
 			return errOf(f.Seed(fill, nil, fsm.Options{Databases: 1}, &Loading{}, nil))
 		}, "log 1-2, term 2, vote 0 , snapshot 3"},
+		{"start", 4, 6, 3, 2, "", func(f *Files) error {
+			r := &Replica{files: f, opt: ReplicaOptions{Files: f, Clock: func() time.Duration { return 0 }}}
+			return cmp.Or((&Startup{}).noteFiles(f), r.readRecovering(), r.loadPromise(), errOf(r.NewestSnapshot()))
+		}, "log 4-6, term 2, vote 0 , snapshot 3"},
+		{"Archive", 1, 6, 0, 2, "", func(f *Files) error {
+			return errOf((&Archive{First: 1, Last: 6, Snapshot: &raft.SnapshotMeta{Index: 3, Term: 2}, log: f.Log}).Committed("a"))
+		}, "log 1-6, term 2, vote 0 "},
 		{"vote", 0, 0, 0, 2, "", func(f *Files) error {
 			s := &voteStore{StableStore: f.Stable}
 			return errors.Join(errOf(s.GetUint64([]byte(keyTerm))), s.SetUint64([]byte(keyTerm), 3),
@@ -266,22 +281,38 @@ type largeEntries struct{ raft.LogStore }
 
 func (largeEntries) Bytes(first, last uint64) int64 { return int64(last+1-first) * trailingBytes / 4 }
 
+// openFetching returns a witness with ten entries of term 2, which fetches only on request. Its
+// source has a snapshot that ends with the given entry.
+func openFetching(t *testing.T, files *Files, f *faults, index, term uint64) (*Witness, *lentSource) {
+	_, link := raft.NewInmemTransport("here")
+	r := openReplica(t, "a", lonely{link}, func(o *ReplicaOptions) { must(t, o.Files.Close()); o.Files = files })
+	must(t, r.Bootstrap([]raft.Server{{ID: "a", Address: "here"}}))
+	waitUntil(t, "it serves", func() bool { return r.Serving() != 0 })
+	for r.lastIndex() < 10 {
+		must(t, errOf(r.Apply(fsm.AppendHeader(nil, fsm.Header{}))))
+	}
+	synctest.Wait()
+	source := &lentSource{from: &Replica{files: faultyFiles(t, f)}}
+	t.Cleanup(source.Close)
+	emptySnapshotAt(t, source.from.files, index, term)
+	w := &Witness{Replica: r, opt: WitnessOptions{Sources: func() []SnapshotSource { return []SnapshotSource{source} }}}
+	w.fetching, w.stopFetching = context.WithCancel(t.Context())
+	return w, source
+}
+
+func emptySnapshotAt(t *testing.T, files *Files, index, term uint64) {
+	sink, err := files.Snapshots.Create(raft.SnapshotVersionMax, index, term, raft.Configuration{}, 1, nil)
+	must(t, err)
+	must(t, withSnapshot(fsm.New(fsm.Options{Databases: 1}), func(_ int64, r io.Reader) error { return errOf(io.Copy(sink, r)) }))
+	must(t, sink.Close())
+	time.Sleep(time.Millisecond) // The names of snapshots contain the time.
+}
+
 // TestWitnessFilesFail has faults in the files of a witness and of the node that it fetches from.
 func TestWitnessFilesFail(t *testing.T) {
 	failEach(t, "fetch", "log 6-10, term 2, vote 2 a@here, snapshot 8", func(t *testing.T, files *Files, f *faults) func() error {
 		files.Log = largeEntries{files.Log}
-		_, link := raft.NewInmemTransport("here")
-		r := openReplica(t, "a", lonely{link}, func(o *ReplicaOptions) { must(t, o.Files.Close()); o.Files = files })
-		must(t, r.Bootstrap([]raft.Server{{ID: "a", Address: "here"}}))
-		waitUntil(t, "it serves", func() bool { return r.Serving() != 0 })
-		for r.lastIndex() < 10 {
-			must(t, errOf(r.Apply(nil)))
-		}
-		source := &lentSource{from: &Replica{files: faultyFiles(t, f)}}
-		sink, err := source.from.files.Snapshots.Create(raft.SnapshotVersionMax, 8, 2, raft.Configuration{}, 1, nil)
-		must(t, err)
-		must(t, errors.Join(errOf(sink.Write([]byte("content"))), sink.Close()))
-		w := &Witness{Replica: r, fetching: t.Context(), opt: WitnessOptions{Sources: func() []SnapshotSource { return []SnapshotSource{source} }}}
+		w, source := openFetching(t, files, f, 8, 2)
 		return func() error {
 			defer func() { source.Close(); source.closed = false }()
 			if err := w.refresh(true); err != nil {
@@ -290,9 +321,68 @@ func TestWitnessFilesFail(t *testing.T) {
 			return w.readNewest()
 		}
 	})
+	failEach(t, "compact and load", "log 1-10, term 2, vote 2 a@here, snapshot 8", func(t *testing.T, files *Files, f *faults) func() error {
+		w, _ := openFetching(t, files, f, 8, 2)
+		emptySnapshotAt(t, files, 8, 2)
+		uncache(w.logs.logCache)
+		w.fetched = make(chan struct{})
+		close(w.fetched)
+		return func() error {
+			o := GroupOptions{Machine: fsm.Options{Databases: 1}, Replica: ReplicaOptions{Files: files}}
+			err := cmp.Or(w.compact(), w.Preload(&o))
+			if err == nil && (o.preloaded.machine.Index() != 10 || w.logBytes.Load() < 2*entrySize(&raft.Log{})) {
+				t.Errorf("it has loaded entry %d, and counts %d bytes of log", o.preloaded.machine.Index(), w.logBytes.Load())
+			}
+			return err
+		}
+	})
 }
 
-// TestSnapshotFilesFail has faults while a shard takes a snapshot.
+// TestWitnessChoosesSnapshot checks when a witness with a snapshot at entry 4 replaces it, and that
+// it keeps a snapshot unless the other one fits its log.
+func TestWitnessChoosesSnapshot(t *testing.T) {
+	const due, overdue, fetched, later, refused = 1 << 20, busyLogs << 20, "fetched", "later", "refused"
+	for _, c := range []struct {
+		index, term   uint64 // of the source's snapshot
+		logBytes      int64
+		damaged, full bool
+		want          string
+	}{
+		{7, 2, due, false, false, fetched},
+		{10, 2, due, false, false, fetched},
+		{7, 2, due - 1, false, false, later},
+		{11, 2, overdue, false, false, later},    // The witness lags.
+		{6, 2, overdue - 1, false, false, later}, // It covers less than half of the log.
+		{6, 2, overdue, false, false, fetched},
+		{4, 2, overdue, false, false, later},
+		{4, 2, 0, true, false, fetched},
+		{3, 2, 0, true, false, refused},
+		{7, 3, due, false, false, refused},
+		{7, 2, due, false, true, refused},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			files := faultyFiles(t, &faults{})
+			w, _ := openFetching(t, files, &faults{}, c.index, c.term)
+			emptySnapshotAt(t, files, 4, 2)
+			before, _ := w.newest()
+			w.opt.SnapshotBytes, w.opt.Replica.Disk = due, &Disk{started: time.Now()}
+			if w.logBytes.Store(c.logBytes); !c.full {
+				w.opt.Replica.Disk.free.Store(lastRoom + before.Size)
+			}
+			err, got := w.refresh(c.damaged), refused
+			if err == nil {
+				got = fetched
+			} else if errors.Is(err, errNotDue) {
+				got = later
+			}
+			if after, _ := w.newest(); got != c.want || (after.ID != before.ID) != (got == fetched) {
+				t.Errorf("%+v: got %v, and the snapshot %s", c, err, after.ID)
+			}
+		})
+	}
+}
+
+// TestSnapshotFilesFail has faults while a shard reads its log and takes a snapshot.
 func TestSnapshotFilesFail(t *testing.T) {
 	failEach(t, "Save", "log 1-3, term 2, vote 2 a@here, snapshot 3", func(t *testing.T, files *Files, _ *faults) func() error {
 		_, link := raft.NewInmemTransport("here")
@@ -304,7 +394,15 @@ func TestSnapshotFilesFail(t *testing.T) {
 		waitUntil(t, "it serves", func() bool { return g.Serving() != 0 })
 		must(t, errOf(doLines(g, "SET k v")))
 		return func() error {
-			err := g.Snapshots.Save()
+			uncache(g.logs.logCache)
+			_, last, err := HistoryOf(g).Entries()
+			if err == nil {
+				_, _, err = HistoryOf(g).Entry(last)
+			}
+			if err != nil {
+				return err
+			}
+			err = g.Snapshots.Save()
 			if p := g.Snapshots.Persistence(); p.Saving || p.LastErr != err || (p.Changes == 0) != (err == nil) || (p.LogBytes == 0) != (err == nil) {
 				t.Errorf("INFO shows %+v after %v", p, err)
 			}

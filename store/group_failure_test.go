@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -181,6 +183,13 @@ func TestOperationsAfterFailure(t *testing.T) {
 			}
 			return err
 		}},
+		{"Copy", leads, func(g *Group) error {
+			aSnapshot(t, g.files.Snapshots, 1, 1)
+			saved, err := HistoryOf(g).Newest()
+			must(t, err)
+			return errIf(errors.Is(saved.Copy(io.Discard), errNoLeader))
+		}},
+		{"AddLearner", leads | quorum, func(g *Group) error { return g.AddLearner("c", "absent") }},
 		{"Reload", hasData, func(g *Group) error { return g.Snapshots.Reload() }},
 	}
 	for _, f := range failures {
@@ -206,6 +215,39 @@ func unless(expected, err error) error {
 	return err
 }
 
+// TestFailedLoadKeepsData checks that DEBUG RELOAD and the import of a file report a failure before
+// they replace the state, and that the shard then still takes writes and key locks.
+func TestFailedLoadKeepsData(t *testing.T) {
+	file := rdbOf(t, 10)
+	reload := func(open func() (*os.File, error)) func(*Group) error {
+		return func(g *Group) error { g.files.Temp = open; return g.Reload() }
+	}
+	load := func(g *Group) error { return errOf(g.Import(bytes.NewReader(file), false)) }
+	for name, fail := range map[string]func(*Group) error{
+		"no directory":   reload(nil),
+		"no file":        reload(func() (*os.File, error) { return nil, errInjected }),
+		"read-only file": reload(func() (*os.File, error) { return os.Open(t.TempDir()) }),
+		"truncated file": func(g *Group) error { return errOf(g.Import(bytes.NewReader(file[:len(file)-12]), false)) },
+		"two replicas":   func(g *Group) error { must(t, g.AddLearner("b", "absent")); return load(g) },
+		"locked key": func(g *Group) error {
+			must(t, errOf(g.Lend(context.Background(), fsm.Across{ID: idOf(1), Node: "a", Home: 2}, neededKeys(true, "other"), nil)))
+			return load(g)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := openFailing(t, nil)
+			must(t, errOf(doLines(g, "SET k 1")))
+			if fail(g) == nil {
+				t.Errorf("%s: it reports success", name)
+			}
+			if got, err := doLines(g, "INCR k", "EXISTS key:1"); got != ":2\r\n:0\r\n" {
+				t.Errorf("%s: the shard then replies %q, %v", name, got, err)
+			}
+			must(t, errOf(g.Lend(t.Context(), fsm.Across{ID: idOf(2), Node: "a", Home: 2}, neededKeys(true, "k"), nil)))
+		})
+	}
+}
+
 // entryHook is an Observer that is called between two entries.
 type entryHook struct {
 	Observer
@@ -219,7 +261,7 @@ func (h *entryHook) Entry(int, int, time.Duration) {
 }
 
 // TestRequestsDuringFailure queues random batches, which serve blocked clients or wait for a locked
-// key, and lets the shard fail between two of their entries. Each batch must get exactly one answer.
+// key, and lets the shard fail between two entries. Each batch must get exactly one answer.
 // It must have run completely after a success, and not at all after an error but ErrUncertain.
 func TestRequestsDuringFailure(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 1))

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// leaveMemory lets package headroom grant about free bytes until the test ends. It sets a limit that
+// leaveMemory lets headroom grant about free bytes until the test ends. It sets a limit that
 // the process cannot reach, and reserves the rest. The test must run in a synctest bubble.
 func leaveMemory(t *testing.T, free int64) {
 	var before unix.Rlimit
