@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -40,10 +41,23 @@ type fakeNode struct {
 	asked  func()                   // called when the node looks whether it leads; fixed before anybody asks
 
 	readsHere bool // Its replica answers reads while another node leads.
+
+	running  atomic.Int32              // The goroutines of Spawn.
+	blind    atomic.Bool               // It knows no other node as a primary.
+	staleMap atomic.Pointer[slots.Map] // Replaces m unless it is nil.
 }
 
 // newFakes returns nodes of which none leads.
 func newFakes(t *testing.T, n int) []*fakeNode {
+	nodes := closedFakes(t, n)
+	for _, n := range nodes {
+		n.open(func(*store.GroupOptions) {})
+	}
+	return nodes
+}
+
+// closedFakes returns nodes that the caller must open.
+func closedFakes(t *testing.T, n int) []*fakeNode {
 	network, m := simnet.New(1), slots.NewMap()
 	m.Cluster, m.Level = "x", rules.Newest
 	nodes := make([]*fakeNode, n)
@@ -51,9 +65,6 @@ func newFakes(t *testing.T, n int) []*fakeNode {
 		name := string(rune('a' + i))
 		nodes[i] = &fakeNode{t: t, name: name, id: strings.Repeat(name, 40), m: m, net: network, stopping: make(chan struct{}), asked: func() {}}
 		m.Nodes[nodes[i].id] = &slots.Node{ID: nodes[i].id, Host: name, PeerPort: 17001}
-	}
-	for _, n := range nodes {
-		n.open()
 	}
 	return nodes
 }
@@ -67,7 +78,8 @@ func (lonely) AskStatus(_ raft.ServerID, _ raft.ServerAddress, _ time.Duration, 
 	answer(store.Status{}, store.ErrNoQuorum)
 }
 
-func (n *fakeNode) open() {
+// open starts the node. configure may change the options of its forwarder and its replica.
+func (n *fakeNode) open(configure func(*store.GroupOptions)) {
 	must := func(err error) {
 		if err != nil {
 			n.t.Fatal(err)
@@ -78,16 +90,18 @@ func (n *fakeNode) open() {
 	must(err)
 	addr, transport := raft.NewInmemTransport("")
 	mem := raft.NewInmemStore()
-	n.g, err = store.OpenGroup(store.GroupOptions{Machine: fsm.Options{Databases: 1, Clock: func() int64 { return n.ticks.Add(1) }},
+	n.fw = New(n, Options{Databases: 1, Logger: hclog.NewNullLogger(), Refusal: error.Error})
+	o := store.GroupOptions{Machine: fsm.Options{Databases: 1, Clock: func() int64 { return n.ticks.Add(1) }},
 		Level: func() rules.Level { return rules.Newest }, SnapshotBytes: 1 << 40,
 		Replica: store.ReplicaOptions{Group: First, NodeID: n.id, Transport: lonely{transport}, Logger: hclog.NewNullLogger(),
-			Files: &store.Files{Log: mem, Stable: mem, Snapshots: raft.NewInmemSnapshotStore(), Close: func() error { return nil }}}})
+			Files: &store.Files{Log: mem, Stable: mem, Snapshots: raft.NewInmemSnapshotStore(), Close: func() error { return nil }}}}
+	configure(&o)
+	n.g, err = store.OpenGroup(o)
 	must(err)
 	must(n.g.Bootstrap([]raft.Server{{ID: raft.ServerID(n.id), Address: addr}}))
 	for n.g.Serving() == 0 {
 		time.Sleep(time.Millisecond)
 	}
-	n.fw = New(n, Options{Databases: 1, Logger: hclog.NewNullLogger(), Refusal: error.Error})
 	n.fw.Offer()
 	n.mux.OnDown(func(id string) { n.Spawn(func() { n.fw.Lost(id) }) })
 }
@@ -106,12 +120,17 @@ func closeFakes(nodes []*fakeNode) {
 }
 
 func (n *fakeNode) ID() string                { return n.id }
-func (n *fakeNode) Map() *slots.Map           { return n.m }
+func (n *fakeNode) Map() *slots.Map           { return cmp.Or(n.staleMap.Load(), n.m) }
 func (n *fakeNode) Mux() *peer.Mux            { return n.mux }
 func (n *fakeNode) Several() bool             { return true }
 func (n *fakeNode) Cut() bool                 { return false }
 func (n *fakeNode) Stopping() <-chan struct{} { return n.stopping }
-func (n *fakeNode) Spawn(f func()) bool       { n.wg.Go(f); return true }
+
+func (n *fakeNode) Spawn(f func()) bool {
+	n.running.Add(1)
+	n.wg.Go(func() { defer n.running.Add(-1); f() })
+	return true
+}
 
 func (n *fakeNode) ReadHere(_ uint32, u *fsm.Unit) bool {
 	return n.readsHere && n.g.ReadHere(u, time.Now().UnixMilli())
@@ -130,7 +149,7 @@ func (n *fakeNode) Leader(group uint32) *slots.Node {
 	if group != First {
 		to = n.second
 	}
-	if to != nil && to != n {
+	if to != nil && to != n && !n.blind.Load() {
 		return n.m.Nodes[to.id]
 	}
 	return nil

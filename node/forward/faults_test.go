@@ -1,0 +1,266 @@
+package forward
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/poll"
+	"github.com/quorate/quorate/test/seeds"
+)
+
+// TestFaultAtAnyMessage runs one client at a time, and begins one fault during its first few messages.
+// Whole clusters rarely meet these instants. Each round must leave the nodes idle.
+func TestFaultAtAnyMessage(t *testing.T) {
+	for name, client := range map[string]func(*round){
+		"pipeline": (*round).pipeline, "watch": (*round).watch, "block": (*round).block, "track": (*round).track,
+	} {
+		t.Run(name, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seeds.New(t), 0))
+			withCluster(t, func(t *testing.T, c cluster) {
+				for i := 0; i < seeds.Rounds(450) && !t.Failed(); i++ {
+					r := &round{Rand: random, cluster: c, t: t, node: c[random.IntN(2)*(1+random.IntN(2))]}
+					if got := c[1].send(parse("FLUSHALL"))[0]; got != "+OK" {
+						t.Fatalf("after round %d, FLUSHALL replies %s", i, got)
+					}
+					r.startFault()
+					client(r)
+					r.fault.Wait()
+					c.awaitIdle()
+					time.Sleep(time.Second) // Connections can be dialed again.
+				}
+			})
+		})
+	}
+}
+
+// round is one client and one fault.
+type round struct {
+	*rand.Rand
+	cluster
+	t    *testing.T
+	node *member // The client's.
+
+	fault sync.WaitGroup
+	name  string // Describes the fault.
+	brief bool   // The client must not notice the fault.
+
+	blind bool // The node briefly knows no primary. Batches under the lock on all keys are not retried.
+	stale bool // The node has a wrong slot map, so it may watch or track a key at the wrong shard.
+}
+
+func (r *round) errorf(format string, args ...any) {
+	r.t.Helper()
+	r.t.Errorf("client of node %s, %s: %s", r.node.name, r.name, fmt.Sprintf(format, args...))
+}
+
+// instant returns a time within the first few messages, which is often short.
+func (r *round) instant() time.Duration {
+	return time.Duration(r.IntN(2<<r.IntN(5)))*latency + latency/2
+}
+
+// key returns a key of a random shard.
+func (r *round) key(name string) string { return []string{"{a}", "{b}"}[r.IntN(2)] + name }
+
+func (r *round) startFault() {
+	n, other := r.node, r.cluster[1+r.IntN(2)]
+	if other == n {
+		other = r.cluster[3-slices.Index(r.cluster, n)]
+	}
+	after, length := r.instant(), time.Duration(r.Int64N(int64(time.Second)))
+	var begin, end func()
+	switch r.brief = true; r.IntN(6) {
+	case 0:
+		r.blind = true
+		r.name, begin, end = "no known primary", func() { n.blind.Store(true) }, func() { n.blind.Store(false) }
+	case 1:
+		r.stale = true
+		stale := n.m.Clone()
+		slices.Reverse(stale.Slots[:])
+		n.staleMap.Store(stale)
+		r.name, begin, end = "stale slot map", func() {}, func() { n.staleMap.Store(nil) }
+	case 2:
+		r.brief, length = false, 8*length
+		fallthrough
+	case 3:
+		from, to := n.name, other.name
+		if r.IntN(2) == 0 {
+			from, to = to, from
+		}
+		length /= 2
+		r.name, begin, end = "cut from "+from+" to "+to, func() { n.net.Cut(from, to) }, func() { n.net.Heal(from, to) }
+	default:
+		r.brief, length = false, 0
+		r.name, begin, end = "reset to "+other.name, func() { n.net.Reset(n.name, other.name) }, func() {}
+	}
+	r.name += fmt.Sprintf(" after %v for %v", after, length)
+	r.fault.Go(func() {
+		time.Sleep(after)
+		begin()
+		time.Sleep(length)
+		end()
+	})
+}
+
+// list returns the elements of a list once the fault and all that it has delayed have ended.
+func (r *round) list(key string) (elements []string) {
+	r.fault.Wait()
+	r.awaitIdle()
+	words := strings.Fields(r.primaryOf(key).send(parse("LRANGE " + key + " 0 -1"))[0])
+	if words[0][0] != '*' {
+		r.errorf("LRANGE replies %q", words)
+	}
+	for i := 2; i < len(words); i += 2 {
+		elements = append(elements, words[i])
+	}
+	return elements
+}
+
+// operations covers each way to route an operation. One that has a # appends its number to each of
+// the lists X and Y that it mentions. They are in different shards.
+var operations = []string{
+	"RPUSH X #",
+	"RPUSH Y #",
+	"RPUSH X #; RPUSH Y #",
+	"RPUSH X #; DBSIZE",
+	"RPUSH X #; SCAN 0; RPUSH Y #; RANDOMKEY",
+	"RPUSH Y #; FLUSHDB",
+	"EVAL redis.call('rpush',KEYS[1],ARGV[1]) 1 X #",
+	"EVAL redis.call('rpush',KEYS[1],ARGV[1])redis.call('rpush',KEYS[2],ARGV[1]) 2 X Y #",
+	"EVAL redis.call('rpush',KEYS[1],ARGV[1])redis.call('rpush',ARGV[2],ARGV[1]) 1 X # Y",
+	"EVAL redis.call('keys','*')redis.call('rpush',KEYS[1],ARGV[1]) 1 Y #",
+	"EVAL redis.call('rpush',KEYS[1],ARGV[1])redis.call('select',1)redis.call('flushdb') 1 X #",
+	"EXISTS X Y", "LLEN X", "DBSIZE", "SCAN 0", "SCRIPT LOAD return", "SCRIPT FLUSH", "FUNCTION FLUSH",
+}
+
+// pipeline requires that each write takes effect as its reply says, atomically, at most once, and in
+// order.
+func (r *round) pipeline() {
+	keys := []string{"{a}list", "{b}list"}
+	if r.IntN(2) == 0 {
+		slices.Reverse(keys)
+	}
+	var ops []fsm.Op
+	lines := make([]string, 1+r.IntN(5))
+	for i := range lines {
+		if lines[i] = operations[r.IntN(len(operations))]; i > 0 && r.IntN(2) == 0 {
+			lines[i] = lines[i-1]
+		}
+		op := parse(strings.NewReplacer(" X", " "+keys[0], " Y", " "+keys[1], "#", fmt.Sprint(i)).Replace(lines[i]))
+		if strings.HasSuffix(lines[i], "FLUSHDB") {
+			op.Tx[len(op.Tx)-1].DB = 1 // Spare the lists.
+		}
+		ops = append(ops, op)
+	}
+	replies := r.node.send(ops...)
+	lists := map[string][]string{" X": r.list(keys[0]), " Y": r.list(keys[1])}
+	for i, line := range lines {
+		failed, uncertain := replies[i][0] == '-', strings.Contains(replies[i], store.ErrUncertain.Error())
+		ok, effects := !failed || !r.brief || r.blind && uncertain && line == "FUNCTION FLUSH", map[bool]bool{}
+		for name, list := range lists {
+			at := slices.Index(list, fmt.Sprint(i))
+			if strings.Contains(line, name) && strings.Contains(line, "#") {
+				effects[at >= 0] = true
+			}
+			if at >= 0 { // No later operation comes first, unless this one was uncertain.
+				ok = ok && !slices.Contains(list[at+1:], list[at]) && (uncertain || slices.Max(list[:at+1]) == list[at])
+			}
+		}
+		if !ok || len(effects) > 1 || effects[failed] && !uncertain {
+			r.errorf("operation %d of %q: the replies are %q, and the lists %q", i, lines, replies, lists)
+		}
+	}
+}
+
+// watch requires that a transaction never runs after a watched key has changed, and otherwise does.
+func (r *round) watch() {
+	w, s, keys := &fsm.Watch{}, r.node.fw.Sessions(), []string{r.key("1"), r.key("2")}
+	changed := r.IntN(2 * len(keys))
+	for i, key := range keys {
+		if err := s.Watch(w, 0, [][]byte{[]byte(key)}); err != nil {
+			if s.Unwatch(w); r.brief {
+				r.errorf("WATCH: %v", err)
+			}
+			return
+		}
+		if i == changed && r.primaryOf(key).send(parse("SET " + key + " changed"))[0] != "+OK" {
+			r.errorf("cannot change %s", key)
+		}
+	}
+	list := r.key("list")
+	tx := parse("RPUSH " + list + " x; " + []string{"LLEN " + list, "LLEN " + r.key("list"), "DBSIZE"}[r.IntN(3)])
+	tx.Watch = w
+	reply := r.node.send(tx)[0]
+	s.Unwatch(w)
+	ran, conflict := len(r.list(list)) > 0, changed < len(keys)
+	undisturbed := r.brief && !r.stale && !(r.blind && tx.Tx[1].Cmd.Name == "DBSIZE")
+	if ran && conflict || !ran && !conflict && undisturbed ||
+		ran != strings.HasPrefix(reply, "*2 :1") && !strings.Contains(reply, store.ErrUncertain.Error()) {
+		r.errorf("keys %q, number %d changed: EXEC replies %q; ran: %v", keys, changed, reply, ran)
+	}
+}
+
+// block races an element against the end of a blocked command. The element must reach the client or
+// stay in the list, unless the client is told that this is uncertain.
+func (r *round) block() {
+	key, pushAfter, leaveAfter := r.key("list"), r.instant(), r.instant()
+	var pusher sync.WaitGroup
+	defer pusher.Wait()
+	pusher.Go(func() {
+		time.Sleep(pushAfter)
+		r.primaryOf(key).send(parse("RPUSH " + key + " job"))
+	})
+	u := unit("BLPOP", key, "0")
+	u.Waiter = &fsm.Waiter{Wake: func() {}}
+	err, leaves := r.node.fw.Sessions().Do(u), r.IntN(2) == 0
+	reply := u.Reply.Buf
+	if err == nil && len(reply) == 0 {
+		if time.Sleep(leaveAfter); leaves {
+			u.Waiter.End(fsm.Left)
+		}
+		poll.True(r.t, time.Minute, "the wait ends: "+r.name, u.Waiter.Ended)
+		_, reply, err = u.Waiter.Result()
+	}
+	pusher.Wait()
+	served, left := strings.Contains(string(reply), "job"), len(r.list(key))
+	if served && left > 0 || !served && left == 0 && err != store.ErrUncertain || r.brief && (err != nil || !served && !leaves) {
+		r.errorf("BLPOP replies %q, %v; %d elements are left", reply, err, left)
+	}
+}
+
+// track requires that a cached key is invalidated before a write to it is acknowledged. The client
+// either reads the key, or relies on the subscription alone, as with BCAST.
+func (r *round) track() {
+	n, key := r.node, r.key(cachedKey)
+	var ended atomic.Bool
+	defer ended.Store(true)
+	if err := n.fw.Servers().Subscribe(func() bool { return !ended.Load() }); err != nil {
+		if r.brief {
+			r.errorf("cannot subscribe: %v", err)
+		}
+		return
+	}
+	for range 3 {
+		if read := parse("GET " + key); r.IntN(2) == 0 {
+			read.Before = func() { n.cached.Store(true) }
+			if reply := n.send(read)[0]; r.brief && (reply[0] == '-' || !n.cached.Load() && !r.stale) {
+				r.errorf("GET replies %s; tracked: %v", reply, n.cached.Load())
+			}
+		} else {
+			n.cached.Store(true)
+		}
+		if reply := r.primaryOf(key).send(parse("INCR " + key))[0]; reply[0] != ':' || n.cached.Load() {
+			r.errorf("INCR %s replies %s; still cached: %v", key, reply, n.cached.Load())
+		}
+		if !r.brief {
+			return // After an invalidation of all keys, the subscription may be gone.
+		}
+	}
+}
