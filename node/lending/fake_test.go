@@ -32,6 +32,7 @@ type fakeCluster struct {
 	groups []*fakeGroup // from 1 on
 	nodes  []*fakeNode
 	m      atomic.Pointer[slots.Map]
+	held   atomic.Uint64 // The holder of the lock on all keys, or 0.
 }
 
 type fakeNode struct {
@@ -53,11 +54,15 @@ type fakeNode struct {
 }
 
 type fakeGroup struct {
-	forgetful int  // payments that it doesn't note, as it isn't leading just then
-	earlier   bool // it knows only what it did in earlier releases
-	lends     int  // how often it has
-	unlocks   int  // The number of calls of TakeBack.
-	paused    bool // It refuses locks, as during a slot migration.
+	forgetful  int  // payments that it doesn't note, as it isn't leading just then
+	earlier    bool // it knows only what it did in earlier releases
+	lends      int  // how often it has
+	unlocks    int  // The number of calls of TakeBack.
+	paused     bool // It refuses locks, as during a slot migration.
+	backlog    bool // It rejects transactions, because too many write-backs are pending.
+	full       bool // It refuses single transactions for lack of memory.
+	rejections int  // How often it has rejected a transaction because of paused or backlog.
+	inquiries  int  // The number of calls of Outcome.
 
 	c  *fakeCluster
 	id uint32
@@ -75,6 +80,8 @@ type fakeGroup struct {
 	moving *fsm.SlotSet // to another group; nil: none
 	lost   func() bool  // whether an answer is lost
 }
+
+const errFull = "OOM"
 
 type fakeTurn struct{ keys []fsm.NeededKey }
 
@@ -288,6 +295,19 @@ func (g *fakeGroup) leads(n *fakeNode) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.leader == n
+}
+
+// set changes one of the group's conditions while it runs.
+func (g *fakeGroup) set(condition *bool, on bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	*condition = on
+}
+
+// excludes reports whether the lock on all keys keeps a transaction out.
+func (c *fakeCluster) excludes(tx fsm.Across) bool {
+	held := c.held.Load()
+	return held != 0 && held != tx.Held
 }
 
 // lead has another node lead.
@@ -518,7 +538,11 @@ func (g led) Lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watc
 func (g led) lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, only []string) (fsm.Loan, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.c.excludes(tx) {
+		return fsm.Loan{}, store.ErrAllKeysLocked
+	}
 	if g.paused {
+		g.rejections++
 		return fsm.Loan{}, store.ErrUnserved
 	}
 	if err := g.take(g.at, ctx, keys, only); err != nil {
@@ -612,6 +636,16 @@ func (g *fakeGroup) do(at *fakeNode, u *fsm.Unit) error {
 			b.Outcome = fsm.TxOver
 			return nil
 		}
+		if g.backlog {
+			g.rejections++
+			g.ran[b.Tx.ID], b.Outcome = false, fsm.TxAgain
+			return nil
+		}
+		if g.full && len(ops) == 1 {
+			g.ran[b.Tx.ID], b.Outcome, u.Ops[0].Result.Status = false, fsm.TxRan, fsm.Refused
+			u.Reply.Error(errFull)
+			return nil
+		}
 		if w := u.Ops[0].Watch; w != nil {
 			at.mu.Lock()
 			broken := false
@@ -693,6 +727,7 @@ func (g led) Outcome(tx fsm.Across, lender uint32) (uint64, []fsm.HeldKey, error
 	if g.leader != g.at {
 		return 0, nil, store.ErrNotLeader
 	}
+	g.inquiries++
 	if d := g.debts[tx.ID][lender]; d != nil {
 		return d.Number, d.Changed, nil
 	}

@@ -21,8 +21,8 @@ import (
 
 var faultSeed = flag.Uint64("fault-seed", 0, "seed of TestFaults; 0 draws one")
 
-// TestFaults: transactions and reads over three groups while nodes and links fail, leaders change, slots move, and answers are
-// lost. In the end one serial order explains all answers, nothing is lent, and nobody owes anything.
+// TestFaults: transactions and reads over three groups while nodes and links fail, leaders change, slots move, shards refuse, and
+// answers are lost. In the end one serial order explains all answers, nothing is lent, and nobody owes anything.
 func TestFaults(t *testing.T) {
 	seed := *faultSeed
 	if seed == 0 {
@@ -98,7 +98,7 @@ func (w *workload) run(l *Coordinator, keys []string, appends bool) {
 	switch err := l.Do(u); {
 	case err == store.ErrUncertain:
 		return
-	case err != nil:
+	case err != nil, u.Ops[0].Result.Status == fsm.Refused:
 		d.refused = true
 		return
 	}
@@ -155,7 +155,12 @@ func faults(t *testing.T, r *rand.Rand, length time.Duration) {
 		time.Sleep(time.Duration(50+w.chance(400)) * time.Millisecond)
 		i := w.chance(len(c.nodes))
 		n, other, g := c.nodes[i], c.nodes[(i+1)%len(c.nodes)], c.groups[w.chance(len(c.groups))]
-		switch w.chance(6) {
+		switch w.chance(7) {
+		case 6:
+			condition := []*bool{&g.backlog, &g.full, &g.paused}[w.chance(3)]
+			g.set(condition, true)
+			time.Sleep(time.Duration(w.chance(300)) * time.Millisecond)
+			g.set(condition, false)
 		case 5:
 			first := w.chance(hashslot.Count)
 			c.move(uint16(first), uint16(min(first+hashslot.Count/3, hashslot.Count-1)), g)
@@ -191,6 +196,86 @@ func faults(t *testing.T, r *rand.Rand, length time.Duration) {
 	quiet.Store(true)
 	c.settled()
 	w.check(c.nodes[0].l)
+}
+
+// TestDelaysAndLoad bounds what obstacles cost if no message is lost. Transactions retry at a limited
+// rate, end soon after the obstacle, and release each lock promptly and once. Recovery would hide a
+// fault here from TestFaults.
+func TestDelaysAndLoad(t *testing.T) {
+	r := rand.New(rand.NewPCG(seeds.New(t), 0))
+	for range seeds.Rounds(120) {
+		o := obstacles{clients: 1 + r.IntN(20), length: time.Duration(r.IntN(400)) * time.Millisecond,
+			cut: r.IntN(3) == 0, backlog: r.IntN(2) == 0, paused: r.IntN(4) == 0, full: r.IntN(4) == 0, held: r.IntN(2) == 0}
+		if synctest.Test(t, o.run); t.Failed() {
+			t.Fatalf("with %+v", o)
+		}
+	}
+}
+
+// obstacles describes a round of TestDelaysAndLoad. The clients have separate keys, in two shards
+// whose primaries are other nodes.
+type obstacles struct {
+	clients int
+	length  time.Duration // Of backlog and paused.
+
+	cut                   bool // The two primaries cannot reach each other.
+	backlog, paused, full bool // See fakeGroup.
+	held                  bool // After half of length, a further client takes the lock on all keys.
+}
+
+func (o obstacles) run(t *testing.T) {
+	const soon = 20 * time.Millisecond
+	c := newFake(t, 3, 3)
+	l, participant, home := c.nodes[0].l, c.groups[1], c.groups[2]
+	for _, from := range c.nodes {
+		for i, to := range c.nodes {
+			if _, err := from.l.askTicks(c.groups[i].id); err != nil { // This connects the nodes.
+				t.Fatal(err)
+			}
+			c.net.SetDelay(from.name, to.name, time.Millisecond, 0)
+		}
+	}
+	if o.cut {
+		c.net.Cut(home.leader.name, participant.leader.name)
+		c.net.Reset(home.leader.name, participant.leader.name)
+	}
+	home.backlog, home.full, participant.paused = o.backlog, o.full, o.paused
+	end, want := time.Now().Add(o.length), map[bool]string{false: "*2 :1 :1", true: "-" + errFull}[o.full]
+	transact := func(client int, held uint64, slack time.Duration) {
+		u := &fsm.Unit{Ops: []fsm.Op{{Slot: -1}}, Reply: &resp.Writer{Proto: 2}, Held: held}
+		for _, g := range []*fakeGroup{participant, home} {
+			u.Ops[0].Tx = append(u.Ops[0].Tx, command("INCR", fmt.Sprintf("{%s}%d", keyIn(c.m.Load(), g.id), client)))
+		}
+		if err := l.Do(u); err != nil || readable(u.Reply.Buf) != want || time.Since(end) > slack {
+			t.Errorf("client %d gets %q, %v, %v after the obstacle", client, u.Reply.Buf, err, time.Since(end))
+		}
+	}
+	var clients sync.WaitGroup
+	for i := range o.clients {
+		clients.Go(func() { transact(i, 0, time.Duration(2+o.clients)*soon) })
+	}
+	if o.held {
+		clients.Go(func() {
+			time.Sleep(o.length / 2)
+			c.held.Store(1)
+			defer c.held.Store(0)
+			transact(-1, 1, soon)
+		})
+	}
+	time.Sleep(o.length)
+	home.set(&home.backlog, false)
+	participant.set(&participant.paused, false)
+	clients.Wait()
+	poll.True(t, soon, "the keys are unlocked", func() bool { return len(led{participant, nil}.Loans()) == 0 })
+	c.settled()
+	time.Sleep(2 * writeBackRepeat)
+	synctest.Wait()
+	if n := home.rejections + participant.rejections; n > 4*o.clients+int(o.length/time.Millisecond) {
+		t.Errorf("%d attempts were rejected", n)
+	}
+	if participant.unlocks != participant.lends || home.inquiries > 0 && !o.full {
+		t.Errorf("%d locks, %d unlocks, %d requests for outcomes", participant.lends, participant.unlocks, home.inquiries)
+	}
 }
 
 // shorter is a third of a time for the race detector, which takes ten times as long.
