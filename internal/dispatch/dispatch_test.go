@@ -16,12 +16,13 @@ import (
 var reasons = []fsm.Status{fsm.Skipped, fsm.NeedsScript, fsm.NeedsKeys, fsm.NeedsAnswers, fsm.NeedsAllShards}
 
 // TestAnyOutcomes checks that each operation takes effect once, in order within its shard, and gets
-// its own reply. The fake server checks what each attempt carries.
+// its own reply. The fake server checks what each attempt carries, and that a read-only client cannot
+// write.
 func TestAnyOutcomes(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
 	var lostPauses, overtakes int
 	synctest.Test(t, func(t *testing.T) {
-		for range 3000 {
+		for range 7500 {
 			s := &scripted{t: t, chance: func() bool { return r.IntN(4) == 0 }, outcome: func() (fsm.Status, error) {
 				switch n := r.IntN(10); {
 				case n < len(reasons):
@@ -31,9 +32,12 @@ func TestAnyOutcomes(t *testing.T) {
 				}
 				return fsm.Answered, nil
 			}}
+			s.readOnly, s.remote, s.fixed, s.across = s.sometimes(), r.IntN(8) == 0, s.sometimes(), !s.sometimes()
 			shards, count := make([]int, 1+r.IntN(8)), 1+r.IntN(3)
 			for i := range shards {
-				shards[i] = r.IntN(count)
+				if shards[i] = r.IntN(count); s.fixed {
+					shards[i] = i // A fixed shard skips nothing after an operation that must run again.
+				}
 			}
 			s.check(s.pipeline(shards...))
 			if lostPauses += s.lostPauses; !slices.IsSorted(s.effects) {

@@ -25,6 +25,11 @@ type scripted struct {
 	chance    func() bool // Makes all other decisions. Nil means never.
 	migrating bool        // There is always a newer slot map.
 
+	readOnly bool // The client may not write.
+	fixed    bool // The target is a fixed shard.
+	across   bool // That target offers cross-shard transactions.
+	remote   bool // The client is in another region, so its queries cannot be answered here.
+
 	ops        []scriptedOp
 	effects    []int // The operations that have taken effect, in order.
 	paused     bool
@@ -37,7 +42,11 @@ type scriptedOp struct {
 	shard     int
 	needs     *fsm.Wants // What its next attempt must carry.
 	askedKeys bool       // Its last attempt has carried the answers of the current pause.
-	failed    bool       // MayFlush has refused it.
+	refusal   string     // Its reply if it must not run again.
+	writes    bool
+	crosses   bool // Its last attempt was a cross-shard transaction.
+	learned   bool // Learn has been called since its last attempt.
+	dryRun    bool // A dry run has found a second key.
 }
 
 var (
@@ -48,7 +57,12 @@ var (
 	errLostPause = errors.New("the pause was lost")
 )
 
+const notRun = "NOT RUN"
+
 func (s *scripted) sometimes() bool { return s.chance != nil && s.chance() }
+
+// hasEffect reports whether operation n changes data. Others may run more than once.
+func (s *scripted) hasEffect(n int) bool { return s.ops[n].writes && !s.readOnly }
 
 // replyOf returns the reply of an operation that has run. Half of them look like a request for a
 // retry.
@@ -66,7 +80,10 @@ func numberOf(op *fsm.Op) int {
 }
 
 // Run skips the rest of a shard's operations after one that must run again. Other shards continue.
-func (s *scripted) Run(u *fsm.Unit) error {
+func (s *scripted) Run(u *fsm.Unit) error { return s.run(u, false) }
+
+// run makes an attempt. crosses means that it is a cross-shard transaction, which is always logged.
+func (s *scripted) run(u *fsm.Unit, crosses bool) error {
 	if err := s.usePause(); err != nil {
 		return err
 	}
@@ -78,11 +95,15 @@ func (s *scripted) Run(u *fsm.Unit) error {
 			fsm.Skip(u.Ops[i:i+1], u.Reply)
 			continue
 		}
-		s.checkAttempt(op, known)
+		if u.ReadOnly != s.readOnly || s.readOnly && crosses && op.Writes() {
+			s.t.Fatalf("a read-only client can write: ReadOnly is %v; across shards: %v", u.ReadOnly, crosses)
+		}
+		s.checkAttempt(op, known, crosses)
 		status, err := s.outcome()
-		if known.needs = s.wants(status); status != fsm.Answered {
+		known.crosses, known.learned = crosses, false
+		if known.needs, known.refusal = s.wants(status), s.refusal(status, known); status != fsm.Answered {
 			op.Result, stopped[known.shard] = fsm.Result{Status: status, Wants: known.needs}, true
-			u.Reply.Error("NOT RUN")
+			u.Reply.Error(notRun)
 			continue
 		}
 		if op.Result = (fsm.Result{}); op.Tx != nil {
@@ -91,13 +112,34 @@ func (s *scripted) Run(u *fsm.Unit) error {
 				u.Reply.OK()
 			}
 		}
-		if s.effects = append(s.effects, n); err != nil && len(u.Ops) == 1 {
+		if s.hasEffect(n) {
+			s.effects = append(s.effects, n)
+		}
+		if err != nil && len(u.Ops) == 1 {
 			op.Result.Status = fsm.Skipped // It has no meaning after an error.
 			return err
 		}
 		u.Reply.Relay([]byte(replyOf(n)))
 	}
 	return nil
+}
+
+// refusal returns the error reply of an operation whose attempt has ended with status, or "" if
+// that is no reason to give up.
+func (s *scripted) refusal(status fsm.Status, known *scriptedOp) string {
+	switch {
+	case status == fsm.Answered:
+	case status == fsm.NeedsAnswers:
+		if s.remote {
+			return notRun
+		}
+	case !s.fixed:
+	case status != fsm.NeedsKeys:
+		return notRun
+	case !s.across || known.crosses || s.readOnly && known.writes:
+		return string(errOutOfReach)
+	}
+	return ""
 }
 
 func (s *scripted) wants(status fsm.Status) *fsm.Wants {
@@ -114,18 +156,31 @@ func (s *scripted) wants(status fsm.Status) *fsm.Wants {
 
 // checkAttempt requires that an attempt has what the last one lacked, and nothing from an earlier
 // pause.
-func (s *scripted) checkAttempt(op *fsm.Op, known *scriptedOp) {
+func (s *scripted) checkAttempt(op *fsm.Op, known *scriptedOp, crosses bool) {
 	steps := map[string]bool{}
 	for _, step := range op.Tx[:max(len(op.Tx)-1, 0)] {
 		name, pause := step.Cmd.Name, string(step.Args[len(step.Args)-1])
 		if steps[name] = true; (name == "#SEEN" || name == "#PIN") && (!s.paused || pause != strconv.Itoa(s.pauses)) {
 			s.t.Fatalf("%s is from pause %s, but the last one is %d; paused: %v", name, pause, s.pauses, s.paused)
 		}
+		if step.AnswersQuery() && step.Writes() != s.hasEffect(numberOf(op)) {
+			s.t.Fatalf("an answer writes: %v; its operation: %v; read-only: %v", step.Writes(), known.writes, s.readOnly)
+		}
 	}
 	known.askedKeys = steps["#SEEN"]
+	keys := 1
+	if known.dryRun {
+		keys++
+	}
 	switch {
-	case known.needs == wantsKey && len(op.Also) != 1, known.needs == wantsListing && !(steps["#SEEN"] && steps["#PIN"]),
-		known.needs == wantsQuery && !steps["#ANSWER"]:
+	case slices.ContainsFunc(op.Also, func(k fsm.NeededKey) bool { return k.Writes != known.writes }):
+		s.t.Fatalf("an operation that writes (%v) has the keys %v", known.writes, op.Also)
+	case s.fixed && known.needs != wantsQuery:
+		if crosses != (known.needs != nil) {
+			s.t.Fatalf("an attempt needs %v; across shards: %v", known.needs, crosses)
+		}
+	case known.needs == wantsKey && (len(op.Also) != keys || !s.paused && !known.learned), known.needs == wantsListing && !(steps["#SEEN"] && steps["#PIN"]),
+		known.needs == wantsQuery && !slices.ContainsFunc(op.Tx, func(o fsm.Op) bool { return o.AnswersQuery() }):
 		s.t.Fatalf("an attempt needs %+v, but has the keys %v and the steps %v", *known.needs, op.Also, steps)
 	}
 }
@@ -186,25 +241,47 @@ func (s *scripted) MayFlush(op *fsm.Op, askedKeys bool) bool {
 	if askedKeys != known.askedKeys {
 		s.t.Fatalf("askedKeys is %v, which does not describe the last attempt", askedKeys)
 	}
-	known.failed = askedKeys
+	if askedKeys {
+		known.refusal = notRun
+	}
 	return !askedKeys
 }
 
-func (s *scripted) AwaitMap() bool                                { time.Sleep(15 * time.Millisecond); return s.migrating }
-func (s *scripted) ShareScripts(*fsm.Op) bool                     { return true }
-func (s *scripted) Learn(*fsm.Op, []fsm.NeededKey)                {}
-func (s *scripted) DryRun(fsm.Op, int64) ([]fsm.NeededKey, error) { return nil, nil }
-func (s *scripted) Paused() bool                                  { return s.paused }
-func (s *scripted) Close()                                        { s.paused = false }
+func (s *scripted) DryRun(op fsm.Op, budget int64) ([]fsm.NeededKey, error) {
+	if budget < firstBudget || budget > MaxDryRunBytes || s.paused && budget != MaxDryRunBytes {
+		s.t.Fatalf("a dry run has the budget %d; paused: %v", budget, s.paused)
+	}
+	s.ops[numberOf(&op)].dryRun = true
+	return []fsm.NeededKey{{Key: []byte("found")}}, nil
+}
 
-// pipeline runs one write in each of the given shards as a session does, and returns their replies.
+func (s *scripted) AwaitMap() bool                      { time.Sleep(15 * time.Millisecond); return s.migrating }
+func (s *scripted) ShareScripts(*fsm.Op) bool           { return true }
+func (s *scripted) Learn(op *fsm.Op, _ []fsm.NeededKey) { s.ops[numberOf(op)].learned = true }
+func (s *scripted) Paused() bool                        { return s.paused }
+func (s *scripted) Close()                              { s.paused = false }
+
+// pipeline runs one operation in each of the given shards as a session does, and returns their replies.
 func (s *scripted) pipeline(shards ...int) [][]byte {
-	u := &fsm.Unit{Reply: &resp.Writer{Proto: 2}, AnswerQuery: func(*fsm.Query) []byte { return []byte(":0\r\n") }}
+	u := &fsm.Unit{Reply: &resp.Writer{Proto: 2}, ReadOnly: s.readOnly}
+	if !s.remote {
+		u.AnswerQuery = func(*fsm.Query) []byte { return []byte(":0\r\n") }
+	}
 	for i, shard := range shards {
-		s.ops = append(s.ops, scriptedOp{shard: shard})
-		u.Ops = append(u.Ops, fsm.Op{Cmd: fsm.CommandOf("INCR"), Args: [][]byte{[]byte("INCR"), []byte(strconv.Itoa(i))}})
+		name := "INCR"
+		if s.sometimes() {
+			name = "GET"
+		}
+		s.ops = append(s.ops, scriptedOp{shard: shard, writes: name == "INCR"})
+		u.Ops = append(u.Ops, fsm.Op{Cmd: fsm.CommandOf(name), Args: [][]byte{[]byte(name), []byte(strconv.Itoa(i))}})
 	}
 	target := Target{Shards: func() Shards { return s }, Refusal: func(_ *fsm.Op, err error) string { return err.Error() }}
+	if s.fixed {
+		target.Shards, target.Run = nil, s.Run
+	}
+	if s.across {
+		target.Across = func(u *fsm.Unit) error { return s.run(u, true) }
+	}
 	for ; len(u.Ops) > 0; u.Ops, u.Ran = u.Ops[len(u.Attempted()):], 0 {
 		mark := len(u.Reply.Buf)
 		for i := range s.ops { // The session has dropped the results of those that it sends again.
@@ -230,9 +307,12 @@ func (s *scripted) check(replies [][]byte) {
 		got[s.ops[n].shard] = append(got[s.ops[n].shard], n)
 	}
 	for n, op := range s.ops {
-		allowed := []string{"-NOT RUN\r\n"}
-		if !op.failed {
-			allowed, want[op.shard] = []string{replyOf(n), "-" + store.ErrUncertain.Error() + "\r\n"}, append(want[op.shard], n)
+		allowed := []string{"-" + op.refusal + "\r\n"}
+		if op.refusal == "" {
+			allowed = []string{replyOf(n), "-" + store.ErrUncertain.Error() + "\r\n"}
+		}
+		if op.refusal == "" && s.hasEffect(n) {
+			want[op.shard] = append(want[op.shard], n)
 		}
 		if !slices.Contains(allowed, string(replies[n])) {
 			s.t.Fatalf("the reply of operation %d is not one of %q: %q", n, allowed, replies)
