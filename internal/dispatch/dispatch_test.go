@@ -33,6 +33,7 @@ func TestAnyOutcomes(t *testing.T) {
 				return fsm.Answered, nil
 			}}
 			s.readOnly, s.remote, s.fixed, s.across = s.sometimes(), r.IntN(8) == 0, s.sometimes(), !s.sometimes()
+			s.blocks = s.sometimes()
 			shards, count := make([]int, 1+r.IntN(8)), 1+r.IntN(3)
 			for i := range shards {
 				if shards[i] = r.IntN(count); s.fixed {
@@ -58,8 +59,36 @@ func TestEveryReasonEnds(t *testing.T) {
 			if reply := s.pipeline(0)[0]; reply[0] != '-' || time.Since(began) > retry.BudgetTime+time.Second {
 				t.Errorf("status %d: %q after %v", status, reply, time.Since(began))
 			}
+			if status == fsm.Skipped && s.budget.Charge(time.Now()) {
+				t.Error("the retries were not charged to the budget of the batch")
+			}
 		}
 	})
+}
+
+// TestDiscoveryIsBounded covers scripts that never stop requesting keys or answers.
+func TestDiscoveryIsBounded(t *testing.T) {
+	var budgets []int64
+	for i := range maxFreeTurns / dryRunEvery {
+		budgets = append(budgets, min(int64(firstBudget)<<i, MaxDryRunBytes))
+	}
+	budgets = append(budgets, slices.Repeat([]int64{MaxDryRunBytes}, (maxPausedTurns+1)/dryRunEvery)...)
+	for _, c := range []struct {
+		status               fsm.Status
+		answerBytes, retries int
+		dryRuns              []int64
+		want                 errorReply
+	}{
+		{fsm.NeedsKeys, 0, maxFreeTurns + maxPausedTurns, budgets, errUndeclared},
+		{fsm.NeedsAnswers, 0, maxQueryTurns, nil, errQueries},
+		{fsm.NeedsAnswers, maxQueryBytes / 3, 2, nil, errQueries},
+	} {
+		s := &scripted{t: t, answer: make([]byte, c.answerBytes), outcome: func() (fsm.Status, error) { return c.status, nil }}
+		reply := string(s.pipeline(0)[0])
+		if reply != "-"+string(c.want)+"\r\n" || s.attempts != 1+c.retries || !slices.Equal(s.dryRuns, c.dryRuns) {
+			t.Errorf("status %d: %q after %d attempts and the dry runs %v", c.status, reply, s.attempts, s.dryRuns)
+		}
+	}
 }
 
 // TestSlowAttempts covers attempts that wait, and then find that their slot has left. They are free for

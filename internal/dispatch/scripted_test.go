@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
 )
@@ -25,11 +26,17 @@ type scripted struct {
 	chance    func() bool // Makes all other decisions. Nil means never.
 	migrating bool        // There is always a newer slot map.
 
-	readOnly bool // The client may not write.
-	fixed    bool // The target is a fixed shard.
-	across   bool // That target offers cross-shard transactions.
-	remote   bool // The client is in another region, so its queries cannot be answered here.
+	readOnly bool   // The client may not write.
+	fixed    bool   // The target is a fixed shard.
+	across   bool   // That target offers cross-shard transactions.
+	remote   bool   // The client is in another region, so its queries cannot be answered here.
+	blocks   bool   // The last operation may block.
+	answer   []byte // Pads the answer to each query.
 
+	budget     retry.Budget
+	attempts   int
+	dryRuns    []int64 // Their budgets.
+	lostPause  bool    // A call has returned errLostPause, and LostPause has not been called yet.
 	ops        []scriptedOp
 	effects    []int // The operations that have taken effect, in order.
 	paused     bool
@@ -44,6 +51,7 @@ type scriptedOp struct {
 	askedKeys bool       // Its last attempt has carried the answers of the current pause.
 	refusal   string     // Its reply if it must not run again.
 	writes    bool
+	flushes   bool // Its next attempt must use RunFlushing.
 	crosses   bool // Its last attempt was a cross-shard transaction.
 	learned   bool // Learn has been called since its last attempt.
 	dryRun    bool // A dry run has found a second key.
@@ -54,12 +62,15 @@ var (
 	wantsListing = &fsm.Wants{Questions: []fsm.Question{{Args: [][]byte{[]byte("DBSIZE")}}}}
 	wantsQuery   = &fsm.Wants{Questions: []fsm.Question{{Args: [][]byte{[]byte("#query"), []byte("\x02\x06PUBSUB")}}}}
 
+	errNoPause   = errors.New("the shards cannot be paused")
 	errLostPause = errors.New("the pause was lost")
 )
 
 const notRun = "NOT RUN"
 
 func (s *scripted) sometimes() bool { return s.chance != nil && s.chance() }
+
+func (s *scripted) rarely() bool { return s.sometimes() && s.sometimes() }
 
 // hasEffect reports whether operation n changes data. Others may run more than once.
 func (s *scripted) hasEffect(n int) bool { return s.ops[n].writes && !s.readOnly }
@@ -98,7 +109,14 @@ func (s *scripted) run(u *fsm.Unit, crosses bool) error {
 		if u.ReadOnly != s.readOnly || s.readOnly && crosses && op.Writes() {
 			s.t.Fatalf("a read-only client can write: ReadOnly is %v; across shards: %v", u.ReadOnly, crosses)
 		}
+		if known.refusal != "" || known.flushes {
+			s.t.Fatalf("operation %d must not run like this: %+v", n, *known)
+		}
+		if i == len(u.Ops)-1 && (u.Waiter != nil) != (s.blocks && n == len(s.ops)-1) {
+			s.t.Fatalf("operation %d of %d has the waiter %v", n, len(s.ops), u.Waiter)
+		}
 		s.checkAttempt(op, known, crosses)
+		s.attempts++
 		status, err := s.outcome()
 		known.crosses, known.learned = crosses, false
 		if known.needs, known.refusal = s.wants(status), s.refusal(status, known); status != fsm.Answered {
@@ -187,7 +205,10 @@ func (s *scripted) checkAttempt(op *fsm.Op, known *scriptedOp, crosses bool) {
 
 // usePause returns errLostPause if the pause has ended early.
 func (s *scripted) usePause() error {
-	if !s.paused || !s.sometimes() {
+	if s.lostPause {
+		s.t.Fatal("the loss of the pause was ignored")
+	}
+	if s.lostPause = s.paused && s.sometimes(); !s.lostPause {
 		return nil
 	}
 	return errLostPause
@@ -201,6 +222,7 @@ func (s *scripted) requirePause(what string) {
 
 func (s *scripted) RunFlushing(u *fsm.Unit) error {
 	s.requirePause("a flush")
+	s.ops[numberOf(&u.Ops[0])].flushes = false
 	return s.Run(u)
 }
 
@@ -216,6 +238,9 @@ func (s *scripted) Ask(*fsm.Question) ([]fsm.Answer, error) {
 
 func (s *scripted) Pause() error {
 	if !s.paused {
+		if s.rarely() {
+			return errNoPause
+		}
 		s.paused = true
 		s.pauses++
 	}
@@ -228,10 +253,10 @@ func (s *scripted) LostPause(err error) bool {
 	if !errors.Is(err, errLostPause) {
 		return false
 	}
-	s.paused = false
+	s.paused, s.lostPause = false, false
 	s.lostPauses++
 	for i := range s.ops {
-		s.ops[i].needs = nil
+		s.ops[i].needs, s.ops[i].flushes = nil, false
 	}
 	return true
 }
@@ -241,7 +266,7 @@ func (s *scripted) MayFlush(op *fsm.Op, askedKeys bool) bool {
 	if askedKeys != known.askedKeys {
 		s.t.Fatalf("askedKeys is %v, which does not describe the last attempt", askedKeys)
 	}
-	if askedKeys {
+	if known.flushes = !askedKeys; askedKeys {
 		known.refusal = notRun
 	}
 	return !askedKeys
@@ -251,21 +276,46 @@ func (s *scripted) DryRun(op fsm.Op, budget int64) ([]fsm.NeededKey, error) {
 	if budget < firstBudget || budget > MaxDryRunBytes || s.paused && budget != MaxDryRunBytes {
 		s.t.Fatalf("a dry run has the budget %d; paused: %v", budget, s.paused)
 	}
+	if s.dryRuns = append(s.dryRuns, budget); s.rarely() {
+		s.ops[numberOf(&op)].refusal = fsm.ErrKilled.Error()
+		return nil, fsm.ErrKilled
+	}
 	s.ops[numberOf(&op)].dryRun = true
 	return []fsm.NeededKey{{Key: []byte("found")}}, nil
 }
 
+func (s *scripted) ShareScripts(op *fsm.Op) bool {
+	if s.rarely() {
+		s.ops[numberOf(op)].refusal = notRun
+		return false
+	}
+	return true
+}
+
+// refuse implements Target.Refusal.
+func (s *scripted) refuse(op *fsm.Op, err error) string {
+	if _, ok := errors.AsType[errorReply](err); ok {
+		s.t.Fatalf("a finished reply is converted again: %v", err)
+	}
+	if errors.Is(err, errNoPause) {
+		s.ops[numberOf(op)].refusal = err.Error()
+	}
+	return err.Error()
+}
+
 func (s *scripted) AwaitMap() bool                      { time.Sleep(15 * time.Millisecond); return s.migrating }
-func (s *scripted) ShareScripts(*fsm.Op) bool           { return true }
 func (s *scripted) Learn(op *fsm.Op, _ []fsm.NeededKey) { s.ops[numberOf(op)].learned = true }
 func (s *scripted) Paused() bool                        { return s.paused }
 func (s *scripted) Close()                              { s.paused = false }
 
 // pipeline runs one operation in each of the given shards as a session does, and returns their replies.
 func (s *scripted) pipeline(shards ...int) [][]byte {
-	u := &fsm.Unit{Reply: &resp.Writer{Proto: 2}, ReadOnly: s.readOnly}
+	u := &fsm.Unit{Reply: &resp.Writer{Proto: 2}, ReadOnly: s.readOnly, Budget: &s.budget}
+	if s.blocks {
+		u.Waiter = &fsm.Waiter{}
+	}
 	if !s.remote {
-		u.AnswerQuery = func(*fsm.Query) []byte { return []byte(":0\r\n") }
+		u.AnswerQuery = func(*fsm.Query) []byte { return append([]byte(":0\r\n"), s.answer...) }
 	}
 	for i, shard := range shards {
 		name := "INCR"
@@ -275,7 +325,7 @@ func (s *scripted) pipeline(shards ...int) [][]byte {
 		s.ops = append(s.ops, scriptedOp{shard: shard, writes: name == "INCR"})
 		u.Ops = append(u.Ops, fsm.Op{Cmd: fsm.CommandOf(name), Args: [][]byte{[]byte(name), []byte(strconv.Itoa(i))}})
 	}
-	target := Target{Shards: func() Shards { return s }, Refusal: func(_ *fsm.Op, err error) string { return err.Error() }}
+	target := Target{Shards: func() Shards { return s }, Refusal: s.refuse}
 	if s.fixed {
 		target.Shards, target.Run = nil, s.Run
 	}
@@ -285,12 +335,16 @@ func (s *scripted) pipeline(shards ...int) [][]byte {
 	for ; len(u.Ops) > 0; u.Ops, u.Ran = u.Ops[len(u.Attempted()):], 0 {
 		mark := len(u.Reply.Buf)
 		for i := range s.ops { // The session has dropped the results of those that it sends again.
-			s.ops[i].needs = nil
+			if s.ops[i].needs = nil; i >= numberOf(&u.Ops[0]) {
+				s.ops[i].refusal = ""
+			}
 		}
 		if err := s.Run(u); err != nil {
 			u.Fail(u.Ops, err.Error())
 		}
-		Complete(u, mark, target)
+		if cut := Complete(u, mark, target); cut != (u.Ran > 0) {
+			s.t.Fatalf("Complete returns %v, but Ran is %d", cut, u.Ran)
+		}
 	}
 	replies := resp.Split(u.Reply.Buf)
 	failed := slices.DeleteFunc(slices.Clone(replies), func(r []byte) bool { return r[0] != '-' })
