@@ -12,14 +12,16 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/lending"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/poll"
 )
 
-// cluster has three nodes with cross-shard transactions and invalidations. Node a has no shard. Node
-// b is the primary of the first shard, which has the key b, and node c of the second, with the key a.
+// cluster has three nodes with cross-shard transactions and invalidations. Node b is the primary of the
+// first shard, which has the key b, and node c of the second, with the key a. Node a has no shard. Its
+// replica is a separate server with all slots; see unsharded.
 type cluster []*member
 
 // member is a node of a cluster. It is also its own fsm.Tracker and Delivery.
@@ -38,10 +40,11 @@ const (
 )
 
 // withCluster runs a test on a virtual clock, and then requires that the nodes become idle.
-func withCluster(t *testing.T, test func(*testing.T, cluster)) {
+func withCluster(t *testing.T, level rules.Level, test func(*testing.T, cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes, c := closedFakes(t, 3), make(cluster, 3)
 		m := nodes[0].m
+		m.Level = level
 		m.Groups[First], m.Groups[First+1] = &slots.Group{ID: First}, &slots.Group{ID: First + 1}
 		for slot := range m.Slots {
 			m.Slots[slot] = First + uint32(slot*2/hashslot.Count)
@@ -56,6 +59,8 @@ func withCluster(t *testing.T, test func(*testing.T, cluster)) {
 		}
 		defer closeFakes(nodes)
 		c[1].leads.Store(true)
+		c[1].fw.Of(First).Lead()
+		c[2].fw.Of(First + 1).Lead()
 		test(t, c)
 		c.awaitIdle()
 	})
@@ -68,14 +73,16 @@ func (n *member) start(shard uint32) {
 		opt := &n.fw.opt
 		opt.Databases, opt.Machine.Databases, opt.Tracker, opt.Delivery, opt.Across = 2, 2, n, n, transactions{n}
 		opt.Pipeline = func(p *fsm.Pipeline) error { defer n.undelivered.Store(true); return n.across.DoPipeline(p) }
+		o.Level = func() rules.Level { return n.m.Level }
 		o.Replica.Group, o.AwaitDelivery, o.OnDebt = shard, n.fw.AwaitDelivery, func() { n.across.Recover(shard) }
 		o.Machine.Databases, o.Machine.Shard, o.Machine.Tracker = 2, shard != First, n.fw.Of(shard).Tracker()
 		o.Machine.Redirect = func(w *resp.Writer, slot uint16) { w.Error(fmt.Sprint("MOVED ", slot)) }
 		o.OnWriteBack = func(node, tx string, replies []byte) { n.across.Completed(shard, node, tx, replies) }
 		o.OnLeader = func(_ context.Context, g *store.Group) error {
 			own, from := fsm.SlotSet{}, uint16(shard-First)*(hashslot.Count/2)
-			own.Add(from, from+hashslot.Count/2-1)
-			n.fw.Of(shard).Lead()
+			if own.Add(from, from+hashslot.Count/2-1); n == n.peers[0] {
+				own.Add(0, hashslot.Count-1)
+			}
 			return g.Propose(&fsm.Unit{Ops: fsm.Own(&own, 1)})
 		}
 	})
@@ -115,7 +122,7 @@ func (c cluster) awaitIdle() {
 }
 
 // send runs operations as a session does, and returns their replies. It requires that no reply
-// overtakes a message, and that nothing keeps checking the connection afterwards.
+// overtakes a message, that errors are counted, and that nothing polls the connection afterwards.
 func (n *member) send(ops ...fsm.Op) (replies []string) {
 	var done atomic.Pointer[time.Time]
 	u := &fsm.Unit{Ops: ops, Reply: newReply(2), Abandoned: func() bool {
@@ -134,20 +141,41 @@ func (n *member) send(ops ...fsm.Op) (replies []string) {
 		}
 	}
 	done.Store(new(time.Now()))
+	failed := 0
 	for _, reply := range resp.Split(u.Reply.Buf) {
-		replies = append(replies, strings.Join(strings.Fields(string(reply)), " "))
+		if replies = append(replies, readable(reply)); reply[0] == '-' {
+			failed++
+		}
 	}
-	if len(replies) != len(ops) {
-		n.t.Fatalf("%d operations have the replies %q", len(ops), replies)
+	if len(replies) != len(ops) || u.Reply.Errors != failed {
+		n.t.Fatalf("%d operations have the replies %q with %d errors", len(ops), replies, u.Reply.Errors)
 	}
 	return replies
 }
 
-// parse returns a command, or a transaction of several that are separated by ";".
+// unsharded returns the reply of a server that has a single shard.
+func (c cluster) unsharded(op fsm.Op) string {
+	Locate(&op)
+	u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: newReply(2)}
+	if err := c[0].g.Do(u); err != nil {
+		c[0].t.Fatal(err)
+	}
+	return readable(u.Reply.Buf)
+}
+
+func readable(reply []byte) string { return strings.Join(strings.Fields(string(reply)), " ") }
+
+// parse returns a command, or a transaction of several that are separated by ";". A single
+// underscore stands for a space, and a backslash for a line end.
 func parse(commands string) fsm.Op {
 	ops := pipeline(commands).Ops
 	for i := range ops {
-		ops[i].Cmd = fsm.CommandNamed(ops[i].Args)
+		for j, arg := range ops[i].Args {
+			ops[i].Args[j] = []byte(strings.NewReplacer("__", "_", "_", " ", `\`, "\n").Replace(string(arg)))
+		}
+		if ops[i].Cmd = fsm.CommandNamed(ops[i].Args); ops[i].Cmd == nil { // The session answers it.
+			ops[i] = fsm.Op{Raw: []byte("+OK\r\n"), Slot: -1}
+		}
 	}
 	if len(ops) == 1 {
 		return ops[0]

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"crypto/sha1"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
@@ -19,22 +21,30 @@ import (
 // TestFaultAtAnyMessage runs one client at a time, and begins one fault during its first few messages.
 // Whole clusters rarely meet these instants. Each round must leave the nodes idle.
 func TestFaultAtAnyMessage(t *testing.T) {
-	for name, client := range map[string]func(*round){
-		"pipeline": (*round).pipeline, "watch": (*round).watch, "block": (*round).block, "track": (*round).track,
+	for name, test := range map[string]struct {
+		client func(*round)
+		level  rules.Level
+		rounds int
+	}{
+		"pipeline":         {(*round).pipeline, rules.Newest, 750},
+		"watch":            {(*round).watch, rules.Newest, 300},
+		"block":            {(*round).block, rules.Newest, 300},
+		"track":            {(*round).track, rules.Newest, 450},
+		"earlier pipeline": {(*round).pipeline, rules.AllKeysLock - 1, 300},
+		"earlier watch":    {(*round).watch, rules.AllKeysLock - 1, 90},
 	} {
 		t.Run(name, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seeds.New(t), 0))
-			withCluster(t, func(t *testing.T, c cluster) {
-				for i := 0; i < seeds.Rounds(450) && !t.Failed(); i++ {
+			withCluster(t, test.level, func(t *testing.T, c cluster) {
+				for i := 0; i < seeds.Rounds(test.rounds) && !t.Failed(); i++ {
 					r := &round{Rand: random, cluster: c, t: t, node: c[random.IntN(2)*(1+random.IntN(2))]}
-					if got := c[1].send(parse("FLUSHALL"))[0]; got != "+OK" {
-						t.Fatalf("after round %d, FLUSHALL replies %s", i, got)
-					}
 					r.startFault()
-					client(r)
-					r.fault.Wait()
-					c.awaitIdle()
-					time.Sleep(time.Second) // Connections can be dialed again.
+					test.client(r)
+					for _, line := range []string{"FLUSHALL", "SCRIPT FLUSH", "FUNCTION FLUSH"} {
+						if got := r.afterFault(c[1], line); got != c.unsharded(parse(line)) {
+							r.errorf("afterwards, %s replies %s", line, got)
+						}
+					}
 				}
 			})
 		})
@@ -50,6 +60,7 @@ type round struct {
 
 	fault sync.WaitGroup
 	name  string // Describes the fault.
+	over  bool   // The nodes have recovered from the fault.
 	brief bool   // The client must not notice the fault.
 
 	blind bool // The node briefly knows no primary. Batches under the lock on all keys are not retried.
@@ -76,7 +87,11 @@ func (r *round) startFault() {
 	}
 	after, length := r.instant(), time.Duration(r.Int64N(int64(time.Second)))
 	var begin, end func()
-	switch r.brief = true; r.IntN(6) {
+	kind := r.IntN(6)
+	if !n.m.Level.Has(rules.AllKeysLock) {
+		kind = 3 // At these levels, a failure can leave a transaction half done.
+	}
+	switch r.brief = true; kind {
 	case 0:
 		r.blind = true
 		r.name, begin, end = "no known primary", func() { n.blind.Store(true) }, func() { n.blind.Store(false) }
@@ -109,11 +124,25 @@ func (r *round) startFault() {
 	})
 }
 
-// list returns the elements of a list once the fault and all that it has delayed have ended.
+// afterFault runs a command once the nodes are idle again. No lock may be left to delay it.
+func (r *round) afterFault(n *member, line string) string {
+	if !r.over {
+		r.fault.Wait()
+		time.Sleep(time.Second) // Connections can be dialed again.
+		r.awaitIdle()
+		r.over = true
+	}
+	began := time.Now()
+	reply := n.send(parse(line))[0]
+	if took := time.Since(began); took > time.Second {
+		r.errorf("afterwards, %s takes %v", line, took)
+	}
+	return reply
+}
+
+// list returns the elements of a list after the fault.
 func (r *round) list(key string) (elements []string) {
-	r.fault.Wait()
-	r.awaitIdle()
-	words := strings.Fields(r.primaryOf(key).send(parse("LRANGE " + key + " 0 -1"))[0])
+	words := strings.Fields(r.afterFault(r.primaryOf(key), "LRANGE "+key+" 0 -1"))
 	if words[0][0] != '*' {
 		r.errorf("LRANGE replies %q", words)
 	}
@@ -123,50 +152,67 @@ func (r *round) list(key string) (elements []string) {
 	return elements
 }
 
-// operations covers each way to route an operation. One that has a # appends its number to each of
+// operations covers each way to route an operation. One that has a @ appends its number to each of
 // the lists X and Y that it mentions. They are in different shards.
 var operations = []string{
-	"RPUSH X #",
-	"RPUSH Y #",
-	"RPUSH X #; RPUSH Y #",
-	"RPUSH X #; DBSIZE",
-	"RPUSH X #; SCAN 0; RPUSH Y #; RANDOMKEY",
-	"RPUSH Y #; FLUSHDB",
-	"EVAL redis.call('rpush',KEYS[1],ARGV[1]) 1 X #",
-	"EVAL redis.call('rpush',KEYS[1],ARGV[1])redis.call('rpush',KEYS[2],ARGV[1]) 2 X Y #",
-	"EVAL redis.call('rpush',KEYS[1],ARGV[1])redis.call('rpush',ARGV[2],ARGV[1]) 1 X # Y",
-	"EVAL redis.call('keys','*')redis.call('rpush',KEYS[1],ARGV[1]) 1 Y #",
-	"EVAL redis.call('rpush',KEYS[1],ARGV[1])redis.call('select',1)redis.call('flushdb') 1 X #",
-	"EXISTS X Y", "LLEN X", "DBSIZE", "SCAN 0", "SCRIPT LOAD return", "SCRIPT FLUSH", "FUNCTION FLUSH",
+	"RPUSH X @",
+	"RPUSH Y @",
+	"RPUSH X @; RPUSH Y @",
+	"RPUSH X @; SELECT 0; DBSIZE; KEYS *list",
+	"RPUSH X @; SCAN 0 MATCH *list COUNT 100; RPUSH Y @",
+	"RPUSH Y @; FLUSHDB",
+	"RPUSH X @; SWAPDB 0 1; DBSIZE; LLEN X; SWAPDB 0 1",
+	"RPUSH X @; SCRIPT LOAD return; SCRIPT EXISTS " + digest,
+	"EVAL redis.call('rpush',KEYS[1],ARGV[1]) 1 X @",
+	"EVAL return{redis.call('rpush',KEYS[1],ARGV[1]),redis.call('rpush',KEYS[2],ARGV[1])} 2 X Y @",
+	"EVAL return{redis.call('rpush',KEYS[1],ARGV[1]),redis.call('rpush',ARGV[2],ARGV[1])} 1 X @ Y",
+	"EVAL redis.call('rpush',KEYS[1],ARGV[1])return_redis.call('keys','*list') 1 Y @",
+	"EVAL return_type(redis.call('randomkey')) 0",
+	"EVAL redis.call('rpush',KEYS[1],ARGV[1])redis.call('select',1)redis.call('flushdb') 1 X @",
+	"EXISTS X Y", "LLEN X", "INCRBY Xn nan", "DBSIZE", "KEYS *list", "SCAN 0 MATCH *list COUNT 100", "SCAN nan",
+	"MSET Xn 1 Yn 2", "MGET Xn Yn",
+	"SCRIPT LOAD return", "SCRIPT EXISTS " + digest, "EVALSHA " + digest + " 1 X", "SCRIPT FLUSH", "SCRIPT KILL",
+	`FUNCTION LOAD #!lua_name=l\redis.register__function('f',function()return_1_end)`, "FCALL f 1 X", "FUNCTION FLUSH",
 }
 
+var digest = fmt.Sprintf("%x", sha1.Sum([]byte("return")))
+
 // pipeline requires that each write takes effect as its reply says, atomically, at most once, and in
-// order.
+// order. After a brief fault, the replies must be those of a server with one shard.
 func (r *round) pipeline() {
 	keys := []string{"{a}list", "{b}list"}
 	if r.IntN(2) == 0 {
 		slices.Reverse(keys)
 	}
 	var ops []fsm.Op
+	var want []string
 	lines := make([]string, 1+r.IntN(5))
 	for i := range lines {
 		if lines[i] = operations[r.IntN(len(operations))]; i > 0 && r.IntN(2) == 0 {
 			lines[i] = lines[i-1]
 		}
-		op := parse(strings.NewReplacer(" X", " "+keys[0], " Y", " "+keys[1], "#", fmt.Sprint(i)).Replace(lines[i]))
-		if strings.HasSuffix(lines[i], "FLUSHDB") {
-			op.Tx[len(op.Tx)-1].DB = 1 // Spare the lists.
+		if strings.Contains(lines[i], "SWAPDB") && !r.node.m.Level.Has(rules.AllKeysLock) {
+			lines[i] = "DBSIZE" // The cluster has no Options.Swap.
 		}
-		ops = append(ops, op)
+		op := func() fsm.Op {
+			op := parse(strings.NewReplacer(" X", " "+keys[0], " Y", " "+keys[1], "@", fmt.Sprint(i)).Replace(lines[i]))
+			if strings.HasSuffix(lines[i], "FLUSHDB") {
+				op.Tx[len(op.Tx)-1].DB = 1 // Spare the lists.
+			}
+			return op
+		}
+		ops, want = append(ops, op()), append(want, r.unsharded(op()))
 	}
 	replies := r.node.send(ops...)
 	lists := map[string][]string{" X": r.list(keys[0]), " Y": r.list(keys[1])}
+	unordered := strings.NewReplacer("{a}", "", "{b}", "")
 	for i, line := range lines {
 		failed, uncertain := replies[i][0] == '-', strings.Contains(replies[i], store.ErrUncertain.Error())
-		ok, effects := !failed || !r.brief || r.blind && uncertain && line == "FUNCTION FLUSH", map[bool]bool{}
+		r.brief = r.brief && !(r.blind && uncertain && strings.HasPrefix(line, "FUNCTION"))
+		ok, effects := !r.brief || unordered.Replace(replies[i]) == unordered.Replace(want[i]), map[bool]bool{}
 		for name, list := range lists {
 			at := slices.Index(list, fmt.Sprint(i))
-			if strings.Contains(line, name) && strings.Contains(line, "#") {
+			if strings.Contains(line, name) && strings.Contains(line, "@") {
 				effects[at >= 0] = true
 			}
 			if at >= 0 { // No later operation comes first, unless this one was uncertain.
@@ -174,7 +220,7 @@ func (r *round) pipeline() {
 			}
 		}
 		if !ok || len(effects) > 1 || effects[failed] && !uncertain {
-			r.errorf("operation %d of %q: the replies are %q, and the lists %q", i, lines, replies, lists)
+			r.errorf("operation %d of %q: got %q, want %q; the lists are %q", i, lines, replies, want, lists)
 		}
 	}
 }

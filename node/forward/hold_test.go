@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
 )
 
 // TestHeldBatchPassesWaitingOnes fills all places for forwarded batches with ones that wait for a pause
@@ -14,7 +15,7 @@ import (
 // has asked for the pause must still run.
 func TestHeldBatchPassesWaitingOnes(t *testing.T) {
 	for shard, key := range map[uint32]string{First: "b", First + 1: "a"} {
-		withCluster(t, func(t *testing.T, c cluster) {
+		withCluster(t, rules.Newest, func(t *testing.T, c cluster) {
 			const number, callsPerService = 1, 512
 			follower := c[0]
 			f := follower.fw.Of(shard)

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -38,7 +39,7 @@ func exhaustMemory(t *testing.T) (restore func()) {
 
 // TestKeyNamesAddUp covers operations whose listings of keys each fit into memory, but not together.
 func TestKeyNamesAddUp(t *testing.T) {
-	withCluster(t, func(t *testing.T, c cluster) {
+	withCluster(t, rules.Newest, func(t *testing.T, c cluster) {
 		c[0].send(parse("SET {a}" + strings.Repeat("x", headroom.Asking/64) + " 1"))
 		defer exhaustMemory(t)()
 		for count, fits := range map[int]bool{2: true, 20: false} {
