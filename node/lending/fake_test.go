@@ -79,6 +79,9 @@ type fakeGroup struct {
 	looks  map[*fsm.Watch][]fsm.NeededKey
 	moving *fsm.SlotSet // to another group; nil: none
 	lost   func() bool  // whether an answer is lost
+
+	flaky func() bool   // Decides whether a call fails without an effect. It may be nil.
+	slow  time.Duration // Delays each batch. It is set before the first.
 }
 
 const errFull = "OOM"
@@ -290,6 +293,11 @@ type led struct {
 	*fakeGroup
 	at *fakeNode
 }
+
+func (g *fakeGroup) fails() bool { return g.flaky != nil && g.flaky() }
+
+// deposed reports whether a call must fail with store.ErrNotLeader. The caller holds the lock.
+func (g led) deposed() bool { return g.leader != g.at || g.fails() }
 
 func (g *fakeGroup) leads(n *fakeNode) bool {
 	g.mu.Lock()
@@ -569,7 +577,7 @@ func (g led) lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watc
 func (g led) TakeBack(id string, number uint64, changed []fsm.HeldKey) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.leader != g.at {
+	if g.deposed() {
 		return store.ErrNotLeader
 	}
 	g.unlocks++
@@ -591,10 +599,11 @@ func (g led) TakeBack(id string, number uint64, changed []fsm.HeldKey) error {
 }
 
 func (s fakeShard) Do(u *fsm.Unit) error {
+	time.Sleep(s.slow)
 	s.mu.Lock()
 	at := s.leader
 	s.mu.Unlock()
-	if at == nil || s.from.isDead() {
+	if at == nil || s.from.isDead() || u.Borrowed() != nil && s.fails() {
 		return store.ErrNotLeader
 	}
 	return s.do(at, u)
@@ -694,10 +703,14 @@ func (g *fakeGroup) runAll(u *fsm.Unit, ops []fsm.Op) {
 		return
 	}
 	var packed []byte
-	for _, op := range ops {
-		w := &resp.Writer{Proto: 2}
-		g.entry(op, w, 0)
-		packed = wire.AppendBytes(appendNumber(append(packed, byte(fsm.TxRan)), uint64(w.Errors)), w.Buf)
+	for i, op := range ops {
+		w, outcome := &resp.Writer{Proto: 2}, fsm.TxRan
+		if i > 0 && g.fails() {
+			outcome = fsm.TxAgain
+		} else {
+			g.entry(op, w, 0)
+		}
+		packed = wire.AppendBytes(appendNumber(append(packed, byte(outcome)), uint64(w.Errors)), w.Buf)
 	}
 	if !u.TakeReplies(packed) {
 		g.c.t.Error("the unit isn't one of several clients")
@@ -715,7 +728,7 @@ func (c *fakeCluster) partsOf(w *fsm.Watch) []WatchedPart {
 }
 
 func (g led) Ticks() (uint64, error) {
-	if !g.leads(g.at) {
+	if !g.leads(g.at) || g.fails() {
 		return 0, store.ErrNotLeader
 	}
 	return 1, nil
@@ -724,7 +737,7 @@ func (g led) Ticks() (uint64, error) {
 func (g led) Outcome(tx fsm.Across, lender uint32) (uint64, []fsm.HeldKey, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.leader != g.at {
+	if g.deposed() {
 		return 0, nil, store.ErrNotLeader
 	}
 	g.inquiries++
@@ -770,7 +783,7 @@ func (g led) Loans() (loans []store.OpenLoan) {
 func (g led) Look(w *fsm.Watch, keys []fsm.NeededKey) (values []fsm.HeldKey, ok bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.leader != g.at {
+	if g.deposed() {
 		return nil, false, store.ErrNotLeader
 	}
 	if !g.serves(keys) {
@@ -799,7 +812,7 @@ func (g led) Ask(w *fsm.Watch, keys []fsm.NeededKey, questions []fsm.Op, proto i
 func (g led) Unchanged(w *fsm.Watch) (bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.leader != g.at {
+	if g.deposed() {
 		return false, store.ErrNotLeader
 	}
 	return g.m.Waiting.WatchHolds(w, now()) && g.usable(g.looks[w]), nil

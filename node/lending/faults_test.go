@@ -142,6 +142,7 @@ func faults(t *testing.T, r *rand.Rand, length time.Duration) {
 	var quiet atomic.Bool
 	for _, g := range c.groups {
 		g.lost = func() bool { return !quiet.Load() && w.chance(100) == 0 }
+		g.flaky = func() bool { return !quiet.Load() && w.chance(30) == 0 }
 	}
 	for _, from := range c.nodes {
 		for _, to := range c.nodes {
@@ -194,7 +195,7 @@ func faults(t *testing.T, r *rand.Rand, length time.Duration) {
 	}
 	w.clients.Wait()
 	quiet.Store(true)
-	c.settled()
+	c.idle()
 	w.check(c.nodes[0].l)
 }
 
@@ -206,6 +207,9 @@ func TestDelaysAndLoad(t *testing.T) {
 	for range seeds.Rounds(120) {
 		o := obstacles{clients: 1 + r.IntN(20), length: time.Duration(r.IntN(400)) * time.Millisecond,
 			cut: r.IntN(3) == 0, backlog: r.IntN(2) == 0, paused: r.IntN(4) == 0, full: r.IntN(4) == 0, held: r.IntN(2) == 0}
+		if r.IntN(6) == 0 {
+			o = obstacles{clients: o.clients, length: oldLockAge + 2*lockScanInterval, slow: true}
+		}
 		if synctest.Test(t, o.run); t.Failed() {
 			t.Fatalf("with %+v", o)
 		}
@@ -216,11 +220,11 @@ func TestDelaysAndLoad(t *testing.T) {
 // whose primaries are other nodes.
 type obstacles struct {
 	clients int
-	length  time.Duration // Of backlog and paused.
+	length  time.Duration // Of backlog, paused and slow.
 
-	cut                   bool // The two primaries cannot reach each other.
-	backlog, paused, full bool // See fakeGroup.
-	held                  bool // After half of length, a further client takes the lock on all keys.
+	cut                         bool // The two primaries cannot reach each other.
+	backlog, paused, full, slow bool // See fakeGroup.
+	held                        bool // After half of length, a further client takes the lock on all keys.
 }
 
 func (o obstacles) run(t *testing.T) {
@@ -240,6 +244,9 @@ func (o obstacles) run(t *testing.T) {
 		c.net.Reset(home.leader.name, participant.leader.name)
 	}
 	home.backlog, home.full, participant.paused = o.backlog, o.full, o.paused
+	if o.slow {
+		home.slow = o.length
+	}
 	end, want := time.Now().Add(o.length), map[bool]string{false: "*2 :1 :1", true: "-" + errFull}[o.full]
 	transact := func(client int, held uint64, slack time.Duration) {
 		u := &fsm.Unit{Ops: []fsm.Op{{Slot: -1}}, Reply: &resp.Writer{Proto: 2}, Held: held}
@@ -267,8 +274,7 @@ func (o obstacles) run(t *testing.T) {
 	participant.set(&participant.paused, false)
 	clients.Wait()
 	poll.True(t, soon, "the keys are unlocked", func() bool { return len(led{participant, nil}.Loans()) == 0 })
-	c.settled()
-	time.Sleep(2 * writeBackRepeat)
+	c.idle()
 	synctest.Wait()
 	if n := home.rejections + participant.rejections; n > 4*o.clients+int(o.length/time.Millisecond) {
 		t.Errorf("%d attempts were rejected", n)
@@ -276,6 +282,34 @@ func (o obstacles) run(t *testing.T) {
 	if participant.unlocks != participant.lends || home.inquiries > 0 && !o.full {
 		t.Errorf("%d locks, %d unlocks, %d requests for outcomes", participant.lends, participant.unlocks, home.inquiries)
 	}
+}
+
+// TestContentionNeedsNoRecovery lets the clients of all nodes compete for keys without any fault. A
+// transaction that gives way must release its locks itself.
+func TestContentionNeedsNoRecovery(t *testing.T) {
+	r := rand.New(rand.NewPCG(seeds.New(t), 0))
+	synctest.Test(t, func(t *testing.T) {
+		c, w := newFake(t, 4, 4), newWorkload(t, r, shorter(3*time.Second))
+		for _, from := range c.nodes {
+			for _, to := range c.nodes {
+				c.net.SetDelay(from.name, to.name, time.Millisecond, time.Millisecond)
+			}
+			w.begin(from.l, from.isDead)
+		}
+		w.clients.Wait()
+		c.idle()
+		for _, g := range c.groups {
+			if g.inquiries > 0 {
+				t.Errorf("shard %d was asked for %d outcomes", g.id, g.inquiries)
+			}
+		}
+		for _, d := range w.history.done {
+			if d.ended == 0 {
+				t.Errorf("transaction %d has failed", d.number)
+			}
+		}
+		w.check(c.nodes[0].l)
+	})
 }
 
 // shorter is a third of a time for the race detector, which takes ten times as long.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +29,34 @@ func (c *fakeCluster) settled() {
 		}
 		return fmt.Errorf("%d loans and debts are left", left)
 	})
+}
+
+// idle waits until the nodes keep nothing for transactions and reads. All clients must have ended.
+func (c *fakeCluster) idle() {
+	c.t.Helper()
+	c.settled()
+	for _, n := range c.nodes {
+		poll.NoError(c.t, time.Minute, "node "+n.name+" is idle", func() error {
+			l := n.l
+			for _, mu := range []*sync.Mutex{&l.rejected.mu, &l.serving.mu, &l.batcher.mu} {
+				mu.Lock()
+				defer mu.Unlock()
+			}
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			for what, count := range map[string]int{
+				"transactions": len(l.ours), "lock requests": len(l.pendingLocks), "queued locks": len(l.serving.queues),
+				"recoverers": len(l.recoverers), "rejected": l.rejected.count, "claims": len(l.batcher.claims),
+				"batches": len(l.running), "turns": len(l.backlogged), "bytes of values": int(l.values.Load()),
+				"bytes of own reads": int(l.ownReads.Used()), "bytes of served reads": int(l.servedReads.Used()),
+			} {
+				if count != 0 {
+					return fmt.Errorf("%s: %d", what, count)
+				}
+			}
+			return nil
+		})
+	}
 }
 
 // TestCommands: commands over several groups do what they do on one.
