@@ -16,8 +16,8 @@ import (
 var reasons = []fsm.Status{fsm.Skipped, fsm.NeedsScript, fsm.NeedsKeys, fsm.NeedsAnswers, fsm.NeedsAllShards}
 
 // TestAnyOutcomes checks that each operation takes effect once, in order within its shard, and gets
-// its own reply. The fake server checks what each attempt carries, and that a read-only client cannot
-// write.
+// its own reply. The fake server checks what each attempt carries, and that a read-only client
+// cannot write.
 func TestAnyOutcomes(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
 	var lostPauses, overtakes int

@@ -308,7 +308,8 @@ func (s *scripted) Learn(op *fsm.Op, _ []fsm.NeededKey) { s.ops[numberOf(op)].le
 func (s *scripted) Paused() bool                        { return s.paused }
 func (s *scripted) Close()                              { s.paused = false }
 
-// pipeline runs one operation in each of the given shards as a session does, and returns their replies.
+// pipeline runs one operation in each of the given shards as a session does, and returns their
+// replies.
 func (s *scripted) pipeline(shards ...int) [][]byte {
 	u := &fsm.Unit{Reply: &resp.Writer{Proto: 2}, ReadOnly: s.readOnly, Budget: &s.budget}
 	if s.blocks {

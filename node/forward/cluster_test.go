@@ -19,9 +19,9 @@ import (
 	"github.com/quorate/quorate/test/poll"
 )
 
-// cluster has three nodes with cross-shard transactions and invalidations. Node b is the primary of the
-// first shard, which has the key b, and node c of the second, with the key a. Node a has no shard. Its
-// replica is a separate server with all slots; see unsharded.
+// cluster has three nodes with cross-shard transactions and invalidations. Node b is the primary of
+// the first shard, which has the key b, and node c of the second, with the key a. Node a has no
+// shard. Its replica is a separate server with all slots; see unsharded.
 type cluster []*member
 
 // member is a node of a cluster. It is also its own fsm.Tracker and Delivery.

@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// TestFaultAtAnyMessage runs one client at a time, and begins one fault during its first few messages.
-// Whole clusters rarely meet these instants. Each round must leave the nodes idle.
+// TestFaultAtAnyMessage runs one client at a time, and begins one fault during its first few
+// messages. Whole clusters rarely meet these instants. Each round must leave the nodes idle.
 func TestFaultAtAnyMessage(t *testing.T) {
 	for name, test := range map[string]struct {
 		client func(*round)
@@ -177,8 +177,8 @@ var operations = []string{
 
 var digest = fmt.Sprintf("%x", sha1.Sum([]byte("return")))
 
-// pipeline requires that each write takes effect as its reply says, atomically, at most once, and in
-// order. After a brief fault, the replies must be those of a server with one shard.
+// pipeline requires that each write takes effect as its reply says, atomically, at most once, and
+// in order. After a brief fault, the replies must be those of a server with one shard.
 func (r *round) pipeline() {
 	keys := []string{"{a}list", "{b}list"}
 	if r.IntN(2) == 0 {

@@ -37,7 +37,8 @@ func exhaustMemory(t *testing.T) (restore func()) {
 	return func() { headroom.Give(taken); apply(old) }
 }
 
-// TestKeyNamesAddUp covers operations whose listings of keys each fit into memory, but not together.
+// TestKeyNamesAddUp covers operations whose listings of keys each fit into memory, but not
+// together.
 func TestKeyNamesAddUp(t *testing.T) {
 	withCluster(t, rules.Newest, func(t *testing.T, c cluster) {
 		c[0].send(parse("SET {a}" + strings.Repeat("x", headroom.Asking/64) + " 1"))

@@ -21,8 +21,9 @@ import (
 
 var faultSeed = flag.Uint64("fault-seed", 0, "seed of TestFaults; 0 draws one")
 
-// TestFaults: transactions and reads over three groups while nodes and links fail, leaders change, slots move, shards refuse, and
-// answers are lost. In the end one serial order explains all answers, nothing is lent, and nobody owes anything.
+// TestFaults: transactions and reads over three groups while nodes and links fail, leaders change,
+// slots move, shards refuse, and answers are lost. In the end one serial order explains all
+// answers, nothing is lent, and nobody owes anything.
 func TestFaults(t *testing.T) {
 	seed := *faultSeed
 	if seed == 0 {
@@ -199,9 +200,9 @@ func faults(t *testing.T, r *rand.Rand, length time.Duration) {
 	w.check(c.nodes[0].l)
 }
 
-// TestDelaysAndLoad bounds what obstacles cost if no message is lost. Transactions retry at a limited
-// rate, end soon after the obstacle, and release each lock promptly and once. Recovery would hide a
-// fault here from TestFaults.
+// TestDelaysAndLoad bounds what obstacles cost if no message is lost. Transactions retry at a
+// limited rate, end soon after the obstacle, and release each lock promptly and once. Recovery
+// would hide a fault here from TestFaults.
 func TestDelaysAndLoad(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
 	for range seeds.Rounds(120) {
