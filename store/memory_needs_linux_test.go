@@ -4,49 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime/debug"
 	"slices"
-	"sort"
 	"testing"
 	"testing/synctest"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/test/scarce"
 	"github.com/quorate/quorate/test/seeds"
 )
-
-// leaveMemory lets headroom grant about free bytes until the test ends. It sets a limit that
-// the process cannot reach, and reserves the rest. The test must run in a synctest bubble.
-func leaveMemory(t *testing.T, free int64) {
-	var before unix.Rlimit
-	must(t, unix.Getrlimit(unix.RLIMIT_AS, &before))
-	set := func(limit unix.Rlimit) {
-		must(t, unix.Setrlimit(unix.RLIMIT_AS, &limit))
-		stop := make(chan struct{})
-		time.AfterFunc(time.Second*3/2, func() { close(stop) })
-		headroom.Watch(stop, func() {})
-	}
-	const step, steps = 1 << 20, 1 << 30
-	heap := debug.SetMemoryLimit(-1)
-	set(unix.Rlimit{Cur: min(step*steps, before.Cur), Max: before.Max})
-	rest := step*int64(sort.Search(steps, func(n int) bool {
-		fits := headroom.Take(int64(n) * step)
-		if fits {
-			headroom.Give(int64(n) * step)
-		}
-		return !fits
-	})) - free
-	headroom.Give(-rest)
-	t.Cleanup(func() {
-		headroom.Give(rest)
-		set(before)
-		debug.SetMemoryLimit(heap)
-	})
-}
 
 // TestReservations admits and releases random batches under a memory limit. The shard must reserve
 // exactly what the admitted operations need, and refuse only those that do not fit.
@@ -55,7 +22,7 @@ func TestReservations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const free, slack = 2 << 30, 256 << 20 // The process itself may grow or shrink by slack.
 		g, chunk := openFailing(t, nil), make([]byte, 1<<20)
-		leaveMemory(t, free)
+		scarce.Memory(t, free)
 		type batch struct {
 			own, shared int64
 			release     func()
@@ -121,7 +88,7 @@ func TestLargeValuesNeedMemory(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g, keys := openFailing(t, nil), neededKeys(true, "k")
 			must(t, errOf(doLines(g, "SETRANGE k 5000000 x")))
-			leaveMemory(t, free)
+			scarce.Memory(t, free)
 			base := headroom.Promised()
 			write := func(u *fsm.Unit) error {
 				if err := g.Do(u); err != nil || u.Reply.Buf[0] != '-' {
