@@ -95,6 +95,10 @@ var layers = [][]string{
 // everything: tests, tools and examples.
 var anywhere = []string{"test", "scripts", "packaging", "docs"}
 
+// wired names the test files that connect two packages of one line, as package node does in a
+// server, with the package that each imports.
+var wired = map[string]string{"node/forward/cluster_test.go": "node/lending"}
+
 // layerOf returns the line of the package, or -1. A package without a line of
 // its own belongs to that of its directory's parent.
 func layerOf(dir string) (layer int, named string) {
@@ -160,7 +164,7 @@ func TestImportsPointDownwards(t *testing.T) {
 			if !inside || to != "" && to[0] != '/' {
 				continue
 			}
-			if to = strings.TrimPrefix(to, "/"); !allowed(from, to) {
+			if to = strings.TrimPrefix(to, "/"); !allowed(from, to) && (to == "" || wired[rel] != to) {
 				t.Errorf("%s imports %s, which is not below %q", rel, name, from)
 			}
 		}
