@@ -49,7 +49,7 @@ func TestLargeKeyMoves(t *testing.T) {
 		want  string
 	}{{2, rules.MovesInParts - 1, ""}, {1, rules.MovesInParts - 1, "feature level 6"}, {1, rules.MovesInParts, ""}} {
 		free.Store(more.level == rules.MovesInParts)
-		c.wait("the level", func() bool { return c.nodes[0].Level() == more.level })
+		c.wait("the level", func() bool { return c.nodes[0].Level().Has(more.level) })
 		for range more.parts {
 			size += len(part)
 			do(fmt.Sprintf(":%d\r\n", size), "SETRANGE", "k", fmt.Sprint(size-len(part)), part) // may be repeated
