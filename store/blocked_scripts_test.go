@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -99,5 +100,31 @@ func TestGuardedEntries(t *testing.T) {
 	}
 	if size > 5*scripts*padding {
 		t.Errorf("%d scripts of %d bytes took %d bytes of log", scripts, padding, size)
+	}
+}
+
+// TestOrderedBatchesInLog checks which batches the primary marks as ordered. A replica below that
+// feature level could not apply the marks.
+func TestOrderedBatchesInLog(t *testing.T) {
+	const script = "EVAL return(redis.call('INCR','n')) 0"
+	for _, level := range []rules.Level{rules.OrderedUnits - 1, rules.OrderedUnits} {
+		synctest.Test(t, func(t *testing.T) {
+			g := openGroups(t, 1, func(o *GroupOptions) {
+				o.Machine.Cluster, o.Level = false, func() rules.Level { return level }
+			})[0]
+			for commands, mayStop := range map[string]bool{script + ";INCR n": true, script: false, "INCR n;INCR n": false} {
+				for _, order := range []fsm.Order{fsm.Unordered, fsm.StopOnWants, fsm.StopOnRetry} {
+					u, entry, want := requestOf(commands).unit, raft.Log{}, 0
+					if u.Order = order; mayStop && order != fsm.Unordered && level.Has(rules.OrderedUnits) {
+						want = 2
+					}
+					must(t, g.Do(u))
+					must(t, g.logs.GetLog(u.Index, &entry))
+					if bytes.Count(entry.Data, []byte("#ordered")) != want {
+						t.Errorf("level %d, order %d: want %d marks in %q", level, order, want, entry.Data)
+					}
+				}
+			}
+		})
 	}
 }

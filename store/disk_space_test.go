@@ -116,6 +116,36 @@ func TestSnapshotsTakeTurns(t *testing.T) {
 	}
 }
 
+// TestSnapshotForcesTurn checks when a large snapshot stops waiting for those of other replicas.
+func TestSnapshotForcesTurn(t *testing.T) {
+	const threshold, usual = staggeredBytes, busyLogs * staggeredBytes
+	for _, c := range []struct {
+		requested      bool
+		logBytes, room int64
+		waited         time.Duration
+		forced         bool
+	}{
+		{false, forceAt * usual, usual, longestStagger(staggeredBytes), false},
+		{true, 0, usual, 0, true},
+		{false, forceAt*usual + 1, usual, 0, true},
+		{false, 0, usual - 1, 0, true},
+		{false, 0, usual, longestStagger(staggeredBytes) + 1, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			sn := &Snapshots{state: &shardState{}, disk: &Disk{}, estimate: &sizeEstimate{}, threshold: threshold}
+			sn.turn = func(force bool) (func(), bool) { return nil, force }
+			sn.estimate.size.Store(staggeredBytes)
+			sn.logBytes.Store(c.logBytes)
+			sn.disk.logRoom.Store(c.room)
+			sn.stagger(false)
+			time.Sleep(c.waited)
+			if _, forced := sn.stagger(c.requested); forced != c.forced {
+				t.Errorf("%+v: forced is %v", c, forced)
+			}
+		})
+	}
+}
+
 // fixedRoom is a log that accepts so many more bytes.
 type fixedRoom struct {
 	raft.LogStore
@@ -128,13 +158,17 @@ func (l fixedRoom) Room() int64 { return l.room }
 // a majority, and that queued requests are checked again.
 func TestShortages(t *testing.T) {
 	grows, frees, internal := opOf("SET k v"), opOf("DEL k"), fsm.Tick()
+	deletion := func(bytes int) []fsm.Op {
+		return []fsm.Op{opOf("DEL k" + strings.Repeat("k", bytes-unitBytes(unitOf("DEL k"))))}
+	}
 	for _, c := range []struct {
 		ops  []fsm.Op
 		from Shortage // The least one that refuses it.
 	}{
 		{[]fsm.Op{grows}, Short},
 		{[]fsm.Op{frees, grows}, Short},
-		{[]fsm.Op{opOf("DEL " + strings.Repeat("k", lastEntries/4))}, Short},
+		{deletion(lastEntries/4 + 1), Short},
+		{deletion(lastEntries / 4), Spent},
 		{[]fsm.Op{frees}, Spent},
 		{[]fsm.Op{internal}, Spent + 1},
 	} {

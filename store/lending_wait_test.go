@@ -346,3 +346,26 @@ func TestReadOnlyClientsAndLoans(t *testing.T) {
 	l.want(get, "$1\r\nv\r\n")
 	l.want(keys, fmt.Sprintf("*1\r\n$%d\r\n%s\r\n", len(k), k))
 }
+
+// TestIdleShardDropsWriteBack checks that a shard without clients drops a completed write-back,
+// even if that has taken so long that the record of its transaction has expired.
+func TestIdleShardDropsWriteBack(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLender(t)
+			k := keyOf(l.g, "k")
+			tx, loan := l.lend(1, k)
+			op := fsm.Op{Slot: -1, Tx: unitOf("SET " + k + " v").Ops, Borrowed: &fsm.Borrowed{Tx: tx, Loans: []fsm.Loan{loan}}}
+			must(t, l.home.Do(&fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2}}))
+			must(t, l.g.Close())
+			for remembers := late; remembers; time.Sleep(tickEvery) {
+				l.home.View(func(m *fsm.Machine) { remembers = m.KeyLoans.Remembers() })
+			}
+			before := len(l.home.Debts())
+			l.home.Paid(tx.ID, 1)
+			if time.Sleep(2 * tickEvery); before != 1 || len(l.home.Debts()) != 0 {
+				t.Errorf("late %v: of %d write-backs, %d remain", late, before, len(l.home.Debts()))
+			}
+		})
+	}
+}

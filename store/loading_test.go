@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -308,4 +309,52 @@ func commandNamed(name string) *fsm.Command {
 		}
 	}
 	panic(name)
+}
+
+// TestSnapshotCarriesStatus checks that a replica which installs a snapshot reports the same state
+// as the one that has applied the entries.
+func TestSnapshotCarriesStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to := openFailing(t, nil), openFailing(t, nil)
+		status := func(g *Group) string {
+			active, loading := g.Restoring()
+			return fmt.Sprintf("restore %v, loading %v, %d key locks", active, loading, g.Participant.open.Load())
+		}
+		tx := fsm.Across{ID: idOf(1), Node: "a", Home: 2}
+		for i, change := range []func() error{
+			func() error { return from.Propose(ownUnit([]fsm.Op{fsm.BeginStage(1).Op()})) },
+			func() error { return from.Propose(ownUnit([]fsm.Op{fsm.AbortStage(1).Op()})) },
+			func() error { return errOf(from.Lend(t.Context(), tx, neededKeys(true, "k"), nil)) },
+			func() error { return from.TakeBack(tx.ID, 0, nil) },
+		} {
+			before := status(from)
+			must(t, change())
+			synctest.Wait()
+			var err error
+			from.update(func(m *fsm.Machine) {
+				err = withSnapshot(m, func(_ int64, r io.Reader) error { return groupFSM{to}.Restore(io.NopCloser(r)) })
+			})
+			if got, want := status(to), status(from); err != nil || got != want || want == before {
+				t.Errorf("change %d of %q: got %q and %v, want %q", i, before, got, err, want)
+			}
+		}
+	})
+}
+
+// TestProgressIncludesLog checks that the total of a start covers the entries after the snapshot.
+func TestProgressIncludesLog(t *testing.T) {
+	const last = 6
+	for _, snapshot := range []uint64{0, 3, last - 1, last} {
+		files, su := faultyFiles(t, &faults{}), &Startup{progress: &Loading{}}
+		files.Log = largeEntries{files.Log}
+		must(t, files.Log.StoreLog(&raft.Log{Index: last}))
+		if snapshot > 0 {
+			aSnapshot(t, files.Snapshots, snapshot, 1)
+		}
+		must(t, su.noteFiles(files))
+		su.Loading().file(FromSnapshot, nil, 100)
+		if _, _, total := su.Loading().Progress(); total != 100+(largeEntries{}).Bytes(snapshot+1, last) {
+			t.Errorf("with a snapshot at entry %d, the total is %d bytes", snapshot, total)
+		}
+	}
 }

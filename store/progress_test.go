@@ -42,3 +42,23 @@ func TestWriteTimeOfVerySlowDisk(t *testing.T) {
 		}
 	})
 }
+
+// TestBlockedDiskIsBehind checks that a replica is unhealthy while a disk operation is overdue,
+// even if no entry waits for it.
+func TestBlockedDiskIsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := NewDisk(t.TempDir(), time.Hour, 0, func(err error) { t.Error(err) }, nil, func(bool, int64) {})
+		t.Cleanup(disk.Close)
+		g := openGroups(t, 1, func(o *GroupOptions) { o.Replica.Disk = disk })[0]
+		go disk.do("write", func() error { time.Sleep(maxHealthyLag + 2*watchEvery); return nil })
+		for _, c := range []struct {
+			after time.Duration
+			want  error
+		}{{maxHealthyLag, nil}, {watchEvery, errDiskBlocked}, {2 * watchEvery, nil}} {
+			time.Sleep(c.after)
+			if synctest.Wait(); g.Behind() != c.want {
+				t.Errorf("%v later: got %v, want %v", c.after, g.Behind(), c.want)
+			}
+		}
+	})
+}

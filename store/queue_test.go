@@ -1,12 +1,14 @@
 package store
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/test/seeds"
 )
 
 func sized(bytes int64) *request {
@@ -69,4 +71,43 @@ func TestClosedQueueKnowsPartialBatch(t *testing.T) {
 	if takeOne(q); <-r.done != ErrUncertain {
 		t.Error("a partly executed batch is reported as not executed")
 	}
+}
+
+// TestQueueAccountsForRequests pushes, takes and returns random requests, also after the queue has
+// closed. It must know the size of those that wait, and answer all that it has kept.
+func TestQueueAccountsForRequests(t *testing.T) {
+	r := rand.New(rand.NewPCG(seeds.New(t), 1))
+	synctest.Test(t, func(t *testing.T) {
+		for range 50 {
+			q := queueOf(t)
+			var accepted, taken []*request
+			for range 30 {
+				switch n := r.IntN(4); {
+				case n == 0 && len(q.waiting) > 0:
+					taken = append(taken, takeOne(q)...)
+				case n == 1:
+					q.putBack(taken)
+					taken = nil
+				default:
+					accepted = append(accepted, sized(1+r.Int64N(3000)))
+					must(t, q.push(accepted[len(accepted)-1]))
+				}
+				var bytes int64
+				for _, w := range q.waiting {
+					bytes += w.bytes
+				}
+				if q.bytes != bytes {
+					t.Fatalf("the queue counts %d bytes, and holds %d", q.bytes, bytes)
+				}
+			}
+			q.close()
+			takeOne(q)
+			q.putBack(taken)
+			for i, w := range accepted {
+				if len(w.done) == 0 || <-w.done != ErrClosed {
+					t.Fatalf("request %d was not refused", i)
+				}
+			}
+		}
+	})
 }

@@ -255,3 +255,17 @@ func TestFetchGoesOn(t *testing.T) {
 		})
 	}
 }
+
+// TestLeadingWitnessCloses closes a witness that finds no data node to transfer its leadership to.
+func TestLeadingWitnessCloses(t *testing.T) {
+	_, link := raft.NewInmemTransport("host-a")
+	w, err := OpenWitness(WitnessOptions{Sources: func() []SnapshotSource { return nil }, Replica: ReplicaOptions{NodeID: "a",
+		Files: faultyFiles(t, &faults{}), Transport: lonely{link}, Logger: hclog.NewNullLogger(), Timeout: 100 * time.Millisecond}})
+	must(t, err)
+	must(t, w.Bootstrap(voters("a").Servers))
+	waitUntil(t, "it attempts a transfer", func() bool { return w.Serving() != 0 && len(w.elected) == 0 })
+	closed := make(chan error, 1)
+	go func() { closed <- w.Close() }()
+	waitUntil(t, "it has closed", func() bool { return len(closed) == 1 })
+	must(t, <-closed)
+}
