@@ -176,7 +176,10 @@ func (w *waitModel) block() {
 func (w *waitModel) write() {
 	key := w.pick(waitKeys...)
 	line := w.pick("RPUSH @ 1", "RPUSH @ 1 2 3", "ZADD @ 1 m 2 n", "DEL @", "DEL @", "LPOP @", "PEXPIRE @ 8")
-	if key == "l" {
+	if key == "l" && w.IntN(2) == 0 {
+		w.releaseAhead()
+		return
+	} else if key == "l" {
 		line = "DEL @"
 	} else if key == "x" {
 		add := fmt.Sprint("XADD @ ", scriptTime+w.m.Index()+1, " f v")
@@ -211,10 +214,34 @@ func (w *waitModel) pushAhead() {
 		})
 		units, claimed = append(append(units, unitOf(op)), served...), append(claimed, served...)
 	}
+	w.commitAhead(units, claimed)
+}
+
+// releaseAhead passes the lease to its first waiter in the entry that releases it. If it has none,
+// the entry must end, or its later commands could overtake a client that blocks earlier in it.
+func (w *waitModel) releaseAhead() {
+	w.serve()
+	held := w.m.leases.index.Find(0, []byte("l"))
+	if held == nil || w.locked("l") {
+		return
+	}
+	w.note("ahead: release")
+	op := opOf(fmt.Sprint("LEASE RELEASE l ", held.Token), 0)
+	awaited := slices.ContainsFunc(w.clients, func(c *blockedClient) bool { return c.keys[0] == "l" })
+	claimed, continues := w.m.Waiting.ClaimAhead(&op, w.now, 1)
+	if continues != awaited || awaited != (len(claimed) > 0) {
+		w.fail("the lease is awaited: %t, but %d clients were claimed, and the entry continues: %t", awaited, len(claimed), continues)
+	}
+	w.checkClaimed(claimed, 1, func(c *blockedClient, key string) bool { return c.keys[0] == key })
+	w.commitAhead(append([]*Unit{unitOf(op)}, claimed...), claimed)
+}
+
+// commitAhead commits an entry, which must serve all of the clients that were claimed for it.
+func (w *waitModel) commitAhead(units, claimed []*Unit) {
 	w.commit(units...)
 	for _, u := range claimed {
 		if w.m.Waiting.Waiters().Deliver(u, nil, false); !u.Waiter.Ended() {
-			w.fail("%s was claimed for an element that it did not get", u.Ops[0].Args)
+			w.fail("%s was claimed, but not served", u.Ops[0].Args)
 		}
 	}
 }
