@@ -103,7 +103,9 @@ func TestLargeValuesAcrossGroups(t *testing.T) {
 		t.Errorf("%d keys go back", len(changed))
 	}
 	back := a.grow(tx, 0, number, changed)
-	if a.run(lendingNow, TakeBack(tx.ID, number, append(back, HeldKey{Key: []byte(name("zset")), Value: []byte{}}))); a.lead.KeyLoans.Open() != 1 {
+	incomplete := TakeBack(tx.ID, number, append(back, HeldKey{Key: []byte(name("zset")), Value: []byte{}}))
+	// Without the error, the coordinating shard would discard a write-back that was not applied.
+	if a.want(lendingNow, incomplete, "-"+errPartsMissing+"\r\n"); a.lead.KeyLoans.Open() != 1 {
 		t.Fatal("a loan ends although a value is missing")
 	}
 	a.restart()

@@ -278,3 +278,18 @@ func TestForwardBorrowed(t *testing.T) {
 		t.Error("other units have another form than before")
 	}
 }
+
+// TestStrayProtocolCommands runs each command of the protocol alone, with meaningless arguments. It
+// must neither stop a replica nor change its keys or locks.
+func TestStrayProtocolCommands(t *testing.T) {
+	g := newLendingGroups(t)[0]
+	g.run(lendingNow, step(t, 0, "SET", g.key("k"), "1"))
+	g.lend(lendingNow, txOf(1), needed(0, true, g.key("k"))...)
+	before := dump(g.lead.ks)
+	for _, c := range lendingCommands {
+		op := lendingOp(c, slices.Repeat([]string{"x"}, max(c.Arity, -c.Arity)-1)...)
+		if g.run(lendingNow, op); dump(g.lead.ks) != before || g.lead.KeyLoans.Open() != 1 {
+			t.Errorf("%s has changed the keys or locks", c.Name)
+		}
+	}
+}
