@@ -58,6 +58,34 @@ func TestBundleDuringMembershipChange(t *testing.T) {
 	}
 }
 
+// TestMalformedBundle checks that no shard applies the valid deltas that precede a malformed one.
+func TestMalformedBundle(t *testing.T) {
+	standing := copyUS
+	standing.Base = homeEU.Base
+	groups, written := newLendingGroups(t), stamp.Next(1000, standing.Base, lifeEU)
+	var deltas []*pieces.Piece
+	for _, g := range groups[:2] {
+		g.run(lendingNow, Stand(standing))
+		key := []byte(g.key("k"))
+		valid := pieces.Piece{
+			Slot: hashslot.Of(key), Before: standing.Base, Stamp: written, Writes: 1,
+			Body: pieces.AppendCommand(nil, 0, wordSet, key, key),
+		}
+		malformed := valid
+		malformed.Before = written // Its timestamp does not advance.
+		deltas = append(deltas, &valid, &malformed)
+	}
+	op, _ := Bundle(standing.Epoch, deltas)
+	runBundle(groups[0], groups[1], op)
+	for i, g := range groups[:2] {
+		g.want(lendingNow, step(t, 0, "EXISTS", g.key("k")), ":0\r\n")
+		recorded := RegionOf(g.lead).Vector(nil, deltas[2*i].Slot).Has(written)
+		if locks := g.lead.KeyLoans.Open(); recorded || locks > 0 {
+			t.Errorf("shard %d: in the vector: %t, locks: %d", i, recorded, locks)
+		}
+	}
+}
+
 // runBundle runs a bundle and returns its reply. Both shards restart from snapshots before the
 // write-back.
 func runBundle(coordinator, participant *lendingGroup, op Op) string {
