@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -131,6 +132,19 @@ func (x *mover) piece(next func([]byte, int) ([]byte, int, bool, error)) (more b
 	return more, nil
 }
 
+// checkSize checks that DBSIZE counts exactly the keys in the slots that a shard owns, and so omits
+// those that are arriving or have left.
+func (x *mover) checkSize(p *pair) {
+	x.t.Helper()
+	want := 0
+	p.leader.ks.DB(0).Scan(0, math.MaxInt, func(e *keyspace.Entry) {
+		if p.leader.owned.Has(hashslot.Of([]byte(e.Key()))) {
+			want++
+		}
+	})
+	p.want("DBSIZE", fmt.Sprintf(":%d\r\n", want))
+}
+
 // move moves the slots, beginning again whenever changes were missed.
 func (x *mover) move() {
 	x.t.Helper()
@@ -217,7 +231,9 @@ func TestMovedKeysAreWhole(t *testing.T) {
 		x := newMover(t, seed)
 		x.write(60)
 		x.move()
+		x.checkSize(x.to)
 		x.to.apply(0, Gain(&x.slots, 2)...)
+		x.checkSize(x.to)
 		had, got := x.contents(x.from.leader, x.to.now), x.contents(x.to.leader, x.to.now)
 		for key, value := range had {
 			if got[key] != value {
@@ -238,6 +254,7 @@ func TestMovedKeysAreWhole(t *testing.T) {
 		}
 		x.from.apply(0, Lift(at, &rest, 2)...)
 		for x.from.leader.Transfer.Strangers() != nil {
+			x.checkSize(x.from)
 			x.from.apply(0, Purge(x.from.leader.Transfer.Strangers(), 7)...)
 		}
 		if n := x.from.leader.Transfer.KeysIn(&x.slots); n != 0 {

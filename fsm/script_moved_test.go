@@ -1,9 +1,12 @@
 package fsm
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -53,4 +56,26 @@ func TestSealedSlotsAreStillTheLast(t *testing.T) {
 			t.Errorf("all slots move: %t; reported %t before they are sealed, and %t after", all, before, after)
 		}
 	}
+}
+
+// TestCachingAgain checks that a script that is already cached needs no memory, so that it neither
+// is refused nor uses up the allowance of the other commands in its entry.
+func TestCachingAgain(t *testing.T) {
+	source := func(n int) string { return fmt.Sprint("return ", n, " --", strings.Repeat("x", 100_000)) }
+	p := newPair(t, Options{})
+	p.level = rules.Newest
+	cached, other := cacheOp([]byte(source(1))), cacheOp([]byte(source(2)))
+	p.apply(0, cached)
+	for _, c := range []struct {
+		allowance int64
+		want      string
+	}{
+		{1 << 10, ":1\r\n:1\r\n:0\r\n"},
+		{3 * codeFootprint(1, len(source(2))) / 2, ":1\r\n:1\r\n:1\r\n"},
+	} {
+		if got := string(p.apply(0, Allowance(c.allowance), cached, cached, other)); got != c.want {
+			t.Errorf("with %d bytes: got %q, want %q", c.allowance, got, c.want)
+		}
+	}
+	p.compare()
 }
