@@ -75,7 +75,10 @@ func TestExpansionAboveLimit(t *testing.T) {
 }
 
 func TestProcessCeiling(t *testing.T) {
-	p := newPair(t, Options{})
+	p := newPair(t, Options{Share: func(l MemoryLimit, _, _ int64) MemoryLimit {
+		l.Max = max(l.Max/2, 1) // As on a node, a share is never zero, which would mean no limit.
+		return l
+	}})
 	p.level = rules.Newest
 	if ops := p.leader.Ceiling(math.MaxInt64); ops != nil {
 		t.Errorf("without a limit: got %q", ops[0].Args)

@@ -59,6 +59,14 @@ func TestTimedEffects(t *testing.T) {
 		if _, err := replay.End(); err != nil || follower.ks.Len() != 1 {
 			t.Errorf("%v, %d keys", err, follower.ks.Len())
 		}
+		// The rewritten command keeps the options that determine when a replica evicts the key.
+		for _, option := range []string{"IDLETIME 0", "IDLETIME 70", "FREQ 0", "FREQ 9"} {
+			payload := rdb.AppendDumpAs(nil, &v, rdb.Payload{Form: form})
+			p.do(0, append(append(arguments("RESTORE r 0"), payload), arguments(option+" REPLACE")...))
+			if got := shown(p.leader.TakeEffects()); !strings.Contains(got, " ABSTTL "+option+" HPEXPIREAT ") {
+				t.Errorf("form %d with %s: effects %q", form, option, got)
+			}
+		}
 	}
 }
 

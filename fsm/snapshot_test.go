@@ -235,6 +235,17 @@ func TestRestoreRefuses(t *testing.T) {
 		w.apply(t, a)
 	}
 	good := snapshot(t, a)
+	// However a restore ends, it must stop the decoding ahead, which would otherwise leak.
+	plain, decoding := plain, 0
+	plain.Ahead = func(d *rdb.Decoder) (Records, func()) {
+		decoding++
+		return d, func() { decoding-- }
+	}
+	defer func() {
+		if decoding != 0 {
+			t.Errorf("%d decoders were not stopped", decoding)
+		}
+	}()
 	for range 100 {
 		n := w.r.IntN(len(good))
 		if _, err := Restore(bytes.NewReader(good[:n]), plain); !errors.Is(err, io.ErrUnexpectedEOF) {

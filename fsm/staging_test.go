@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/staging"
@@ -93,6 +94,32 @@ func TestSwitchNeedsAllShards(t *testing.T) {
 		lender.run(lendingNow, TakeBack(tx.ID, number, changed))
 		if a, b := home.far.Staging().Loading(), lender.far.Staging().Loading(); a != b || a != (name == "") {
 			t.Errorf("%q: the shards have switched: %v and %v", name, a, b)
+		}
+	}
+}
+
+// TestRestoredKeyReplacesStream restores a key in a shard that still has a dropped capture's stream
+// there. The streams that share only its name or its database must keep their entries.
+func TestRestoredKeyReplacesStream(t *testing.T) {
+	c := newCaptureShards(t)
+	master, g := c.shards[0], c.shards[1]
+	others := []*catalog.Capture{{DB: 1, Name: c.def.Name}, {Name: g.key("other")}}
+	for _, def := range others {
+		def.Keep = catalog.DefaultKeep
+		master.run(c.now, defineCapture(master.lead, c.now, def)...)
+	}
+	g.run(c.now, HearCatalog(master.lead.Catalog()).Op())
+	read := func(def *catalog.Capture) string {
+		return g.run(c.now, step(t, def.DB, "XRANGE", def.Name, "-", "+", "COUNT", "1"))
+	}
+	before := []string{read(others[0]), read(others[1])}
+	g.stage(stagedStream(master, 0, c.def.Name)) // The value is a string, because master lacks the key.
+	c.now++
+	g.run(c.now, SwitchStage(stageID, 1, false), LoadStage(stageID).Op())
+	g.want(c.now, step(t, 0, "GET", c.def.Name), "$3\r\nnew\r\n")
+	for i, def := range others {
+		if got := read(def); got != before[i] || !strings.Contains(got, "created") {
+			t.Errorf("%q in database %d begins with %q, want %q", def.Name, def.DB, got, before[i])
 		}
 	}
 }
