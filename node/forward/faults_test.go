@@ -40,15 +40,41 @@ func TestFaultAtAnyMessage(t *testing.T) {
 					r := &round{Rand: random, cluster: c, t: t, node: c[random.IntN(2)*(1+random.IntN(2))]}
 					r.startFault()
 					test.client(r)
-					for _, line := range []string{"FLUSHALL", "SCRIPT FLUSH", "FUNCTION FLUSH"} {
-						if got := r.afterFault(c[1], line); got != c.unsharded(parse(line)) {
-							r.errorf("afterwards, %s replies %s", line, got)
-						}
-					}
+					r.flush()
 				}
 			})
 		})
 	}
+}
+
+// TestRefusalOfAnyScriptRound pipelines cross-shard scripts, which need several rounds, and refuses
+// each round in turn. The scripts of earlier rounds must keep their replies.
+func TestRefusalOfAnyScriptRound(t *testing.T) {
+	random := rand.New(rand.NewPCG(seeds.New(t), 0))
+	withCluster(t, rules.Newest, func(t *testing.T, c cluster) {
+		n := c[random.IntN(len(c))]
+		run := n.fw.opt.Pipeline
+		for _, script := range []string{declaredKeys, undeclaredKey} {
+			for refused := 1; ; refused++ {
+				calls := 0
+				n.fw.opt.Pipeline = func(p *fsm.Pipeline) error {
+					if calls++; calls == refused {
+						return store.ErrOverloaded
+					}
+					p.Units = p.Units[:min(len(p.Units), 2)] // As when memory is low.
+					return run(p)
+				}
+				r := &round{Rand: random, cluster: c, t: t, node: n, name: fmt.Sprint("refusal of round ", refused)}
+				r.checkPipeline(append(slices.Repeat([]string{script}, 6), "RPUSH X @"))
+				if r.flush(); calls < refused {
+					if calls < 2 {
+						r.errorf("%s needs only %d rounds", script, calls)
+					}
+					break
+				}
+			}
+		}
+	})
 }
 
 // round is one client and one fault.
@@ -140,6 +166,15 @@ func (r *round) afterFault(n *member, line string) string {
 	return reply
 }
 
+// flush removes all keys, scripts and functions after the fault.
+func (r *round) flush() {
+	for _, line := range []string{"FLUSHALL", "SCRIPT FLUSH", "FUNCTION FLUSH"} {
+		if got := r.afterFault(r.cluster[1], line); got != r.unsharded(parse(line)) {
+			r.errorf("afterwards, %s replies %s", line, got)
+		}
+	}
+}
+
 // list returns the elements of a list after the fault.
 func (r *round) list(key string) (elements []string) {
 	words := strings.Fields(r.afterFault(r.primaryOf(key), "LRANGE "+key+" 0 -1"))
@@ -164,8 +199,7 @@ var operations = []string{
 	"RPUSH X @; SWAPDB 0 1; DBSIZE; LLEN X; SWAPDB 0 1",
 	"RPUSH X @; SCRIPT LOAD return; SCRIPT EXISTS " + digest,
 	"EVAL redis.call('rpush',KEYS[1],ARGV[1]) 1 X @",
-	"EVAL return{redis.call('rpush',KEYS[1],ARGV[1]),redis.call('rpush',KEYS[2],ARGV[1])} 2 X Y @",
-	"EVAL return{redis.call('rpush',KEYS[1],ARGV[1]),redis.call('rpush',ARGV[2],ARGV[1])} 1 X @ Y",
+	declaredKeys, undeclaredKey,
 	"EVAL redis.call('rpush',KEYS[1],ARGV[1])return_redis.call('keys','*list') 1 Y @",
 	"EVAL return_type(redis.call('randomkey')) 0",
 	"EVAL redis.call('rpush',KEYS[1],ARGV[1])redis.call('select',1)redis.call('flushdb') 1 X @",
@@ -175,17 +209,16 @@ var operations = []string{
 	`FUNCTION LOAD #!lua_name=l\redis.register__function('f',function()return_1_end)`, "FCALL f 1 X", "FUNCTION FLUSH",
 }
 
+// These operations are scripts that write to both shards.
+const (
+	declaredKeys  = "EVAL return{redis.call('rpush',KEYS[1],ARGV[1]),redis.call('rpush',KEYS[2],ARGV[1])} 2 X Y @"
+	undeclaredKey = "EVAL return{redis.call('rpush',KEYS[1],ARGV[1]),redis.call('rpush',ARGV[2],ARGV[1])} 1 X @ Y"
+)
+
 var digest = fmt.Sprintf("%x", sha1.Sum([]byte("return")))
 
-// pipeline requires that each write takes effect as its reply says, atomically, at most once, and
-// in order. After a brief fault, the replies must be those of a server with one shard.
+// pipeline runs a few random operations.
 func (r *round) pipeline() {
-	keys := []string{"{a}list", "{b}list"}
-	if r.IntN(2) == 0 {
-		slices.Reverse(keys)
-	}
-	var ops []fsm.Op
-	var want []string
 	lines := make([]string, 1+r.IntN(5))
 	for i := range lines {
 		if lines[i] = operations[r.IntN(len(operations))]; i > 0 && r.IntN(2) == 0 {
@@ -194,6 +227,20 @@ func (r *round) pipeline() {
 		if strings.Contains(lines[i], "SWAPDB") && !r.node.m.Level.Has(rules.AllKeysLock) {
 			lines[i] = "DBSIZE" // The cluster has no Options.Swap.
 		}
+	}
+	r.checkPipeline(lines)
+}
+
+// checkPipeline requires that each write takes effect as its reply says, atomically, at most once,
+// and in order. After a brief fault, the replies must be those of a server with one shard.
+func (r *round) checkPipeline(lines []string) {
+	keys := []string{"{a}list", "{b}list"}
+	if r.IntN(2) == 0 {
+		slices.Reverse(keys)
+	}
+	var ops []fsm.Op
+	var want []string
+	for i := range lines {
 		op := func() fsm.Op {
 			op := parse(strings.NewReplacer(" X", " "+keys[0], " Y", " "+keys[1], "@", fmt.Sprint(i)).Replace(lines[i]))
 			if strings.HasSuffix(lines[i], "FLUSHDB") {

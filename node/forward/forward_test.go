@@ -20,9 +20,19 @@ func TestLeaderChanges(t *testing.T) {
 		a.leader.Store(before)
 		before.asked = func() { a.leader.Store(next) }
 		next.leads.Store(true)
+		var reports []string // The slow log gets forwarded commands from these.
+		for _, n := range nodes {
+			n.fw.opt.OnUnit = func(u *fsm.Unit, from string) {
+				reports = append(reports, n.name+" ran "+u.Ops[0].Cmd.Name+" for "+from)
+			}
+		}
 		u := unit("INCR", "n")
 		if err := a.fw.Group().Do(u); err != nil || string(u.Reply.Buf) != ":1\r\n" {
 			t.Errorf("%v, %q", err, u.Reply.Buf)
+		}
+		synctest.Wait()
+		if want := "c ran INCR for " + a.m.Nodes[a.id].Addr(); len(reports) != 1 || reports[0] != want {
+			t.Errorf("got the reports %q, want only %q", reports, want)
 		}
 		if before.has("n") != "" || next.has("n") != "1" {
 			t.Errorf("the former leader has %q, the next one %q", before.has("n"), next.has("n"))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -62,4 +63,34 @@ func TestWatchAcrossSplit(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestWatchAcrossFailover changes a watched key at a primary that is then replaced. EXEC must abort
+// however it is routed, also if the client's own node is the new primary.
+func TestWatchAcrossFailover(t *testing.T) {
+	withCluster(t, rules.Newest, func(t *testing.T, c cluster) {
+		promote := func(primary *member) {
+			synctest.Wait()
+			for _, n := range c {
+				n.leads.Store(n == primary)
+				n.leader.Store(primary.fakeNode)
+			}
+		}
+		for _, n := range c {
+			for _, commands := range []string{"INCR {b}n; GET b", "INCR {b}n; GET a", "INCR {b}n; DBSIZE", "INCR {a}n; GET a"} {
+				tx, sessions := parse(commands), n.fw.Sessions()
+				tx.Watch = &fsm.Watch{}
+				promote(c[0])
+				if err := sessions.Watch(tx.Watch, 0, [][]byte{[]byte("b")}); err != nil {
+					t.Fatal(err)
+				}
+				c.unsharded(parse("INCR b"))
+				promote(c[1])
+				if got := n.send(tx)[0]; got != "*-1" {
+					t.Errorf("client of node %s, %s: EXEC replies %s", n.name, commands, got)
+				}
+				sessions.Unwatch(tx.Watch)
+			}
+		}
+	})
 }
