@@ -82,6 +82,8 @@ type fakeGroup struct {
 
 	flaky func() bool   // Decides whether a call fails without an effect. It may be nil.
 	slow  time.Duration // Delays each batch. It is set before the first.
+
+	stalled chan struct{} // If it is not nil, TakeBack waits until it is closed.
 }
 
 const errFull = "OOM"
@@ -575,6 +577,9 @@ func (g led) lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watc
 }
 
 func (g led) TakeBack(id string, number uint64, changed []fsm.HeldKey) error {
+	if g.stalled != nil {
+		<-g.stalled
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.deposed() {

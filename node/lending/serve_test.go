@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync"
 	"testing"
 	"testing/synctest"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/transport/peer"
 )
@@ -61,6 +63,55 @@ func TestTooOld(t *testing.T) {
 		c.m.Store(m)
 		if got, want := run(c.nodes[0].l, "MSET a 1 b 2"), "a command with keys in several groups needs feature level 4"; len(got) < len(want) || got[:len(want)] != want {
 			t.Error(got)
+		}
+	})
+}
+
+// TestStalledShardDelaysNoOtherWriteBack fills a connection's limit of calls with write-backs for
+// one shard. Another shard with the same primary must still get its own.
+func TestStalledShardDelaysNoOtherWriteBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const callsPerService = 512
+		c := newFake(t, 2, 4)
+		l, stalled, healthy := c.nodes[0].l, c.groups[1], c.groups[3]
+		stalled.stalled = make(chan struct{})
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		defer close(stalled.stalled)
+		for range callsPerService {
+			calls.Go(func() {
+				if err := l.takeBack(stalled.id, newID(), 1, nil); err != nil {
+					t.Errorf("the stalled shard: %v", err)
+				}
+			})
+			synctest.Wait()
+		}
+		if err := l.takeBack(healthy.id, newID(), 1, nil); err != nil {
+			t.Errorf("the healthy shard: %v", err)
+		}
+	})
+}
+
+// TestLimitOfWatches reads from a node that holds as many watches for other nodes as it may. The
+// last one that fits is granted, and the next read is refused without leaving a watch behind.
+func TestLimitOfWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFake(t, 2, 2)
+		s, held := &c.nodes[1].l.serving, 0
+		s.looks = make(map[lookID]heldLook, maxHeld)
+		for extra, want := range []string{"*2 $-1 $-1", store.ErrOverloaded.Error()} {
+			s.mu.Lock()
+			for ; held < maxHeld-1+extra; held++ {
+				s.looks[lookID{"other", uint64(held)}] = heldLook{}
+			}
+			s.mu.Unlock()
+			if got := run(c.nodes[0].l, "MGET a b"); got != want {
+				t.Errorf("with %d watches: got %s, want %s", held, got, want)
+			}
+			synctest.Wait()
+			if left := len(s.looks) - held + len(c.groups[0].looks) + len(c.groups[1].looks); left != 0 {
+				t.Errorf("with %d watches: %d more are left behind", held, left)
+			}
 		}
 	})
 }
