@@ -25,7 +25,7 @@ HOOKS := -tags=hooks
 # compile again only those packages of this module that depend on HOOKS. They omit version control
 # information, which needs git.
 ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
-test test-all servertests unittests racebuild racetests catch mutate vet lint linter: export GOFLAGS := $(GOFLAGS) \
+test test-all servertests unittests racebuild racetests catch mutate cross vet lint linter: export GOFLAGS := $(GOFLAGS) \
 	-buildvcs=false $(shell scripts/goflags.sh)
 endif
 
