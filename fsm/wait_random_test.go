@@ -75,10 +75,10 @@ func TestBlockedClients(t *testing.T) {
 
 func (w *waitModel) fail(format string, args ...any) {
 	w.t.Helper()
-	w.t.Fatalf("%s, after\n%s", fmt.Sprintf(format, args...), strings.Join(w.history[max(len(w.history)-30, 0):], "\n"))
+	w.t.Fatalf("%s, after\n%s", fmt.Sprintf(format, args...), strings.Join(w.history[max(len(w.history)-30, 0):], ""))
 }
 
-func (w *waitModel) note(words ...any) { w.history = append(w.history, fmt.Sprint(words)) }
+func (w *waitModel) note(words ...any) { w.history = append(w.history, fmt.Sprintln(words...)) }
 
 func (w *waitModel) pick(from ...string) string { return from[w.IntN(len(from))] }
 

@@ -70,7 +70,10 @@ const notRun = "NOT RUN"
 
 func (s *scripted) sometimes() bool { return s.chance != nil && s.chance() }
 
-func (s *scripted) rarely() bool { return s.sometimes() && s.sometimes() }
+func (s *scripted) rarely() bool {
+	first := s.sometimes()
+	return first && s.sometimes()
+}
 
 // hasEffect reports whether operation n changes data. Others may run more than once.
 func (s *scripted) hasEffect(n int) bool { return s.ops[n].writes && !s.readOnly }
