@@ -92,8 +92,9 @@ SERVERS = $(filter-out $(QUICK) $(FULL) $(subst /...,%,$(SEQUENTIAL)),$(shell $(
 LONGER := LiesAreFound|GeneratorReaches|RoomForSnapshots|ResetDoesNotEnd|CourseClusterSecure|CourseClusterKilled
 LONGER := $(LONGER)|RestoreLargeOverFailure|RecoverCutOff|RecoverEmpty|TestLoss$$|TestMemoryLimit
 LONGER := $(LONGER)|TestRuns/(append|queue|stream|places|shared)|TestCaptureRuns|TestSearchRun|TestLeaseRun
-# These packages run again with the race detector, except for the CPU-bound tests in ALONE.
-RACED := ./node/... ./store/... ./transport/... ./config/...
+# These packages run again with the race detector, except for the CPU-bound tests in ALONE. The
+# slowest come first.
+RACED := ./store ./node ./transport ./node/... ./store/... ./transport/... ./config/...
 ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|FlippedIdentity|DamagedBolt|Large|Crowd|UnderTraffic|WitnessFiles
 ALONE := $(ALONE)|EvictionSearch
 # CI sets RUNNERFLAGS and EXTRA_TESTFLAGS.
