@@ -202,6 +202,29 @@ func TestPlainNodesSessions(t *testing.T) {
 		}
 		e2e.Must(t, end.again(leader))
 		e2e.Must(t, c.WaitReady(context.Background()))
+		awaitMessages(t, c, leader)
+	}
+}
+
+// awaitMessages waits until a node that was away receives the messages of all nodes. Before that,
+// it may still learn that it has missed some, and then disconnects even its new subscribers.
+func awaitMessages(t *testing.T, c *harness.Cluster, node int) {
+	for from := range c.Len() {
+		publisher := e2e.DialNode(t, c, from)
+		e2e.Eventually(t, "messages arrive again", func() error {
+			sub := e2e.DialNode(t, c, node)
+			defer sub.Close()
+			if _, err := sub.Do("SUBSCRIBE", "back"); err != nil {
+				return err
+			}
+			e2e.Do(t, publisher, "PUBLISH", "back", "x")
+			// The reply to PING precedes a message that has not arrived yet.
+			r, err := sub.Do("PING")
+			if err == nil && !strings.Contains(string(r.Raw), "message") {
+				err = fmt.Errorf("no message from node %d: %q", from, r.Raw)
+			}
+			return err
+		})
 	}
 }
 
