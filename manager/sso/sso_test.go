@@ -148,12 +148,16 @@ func TestStrangeVisits(t *testing.T) {
 	if strings.Contains(cookie.Value, state) || strings.Contains(fmt.Sprint(to), "s3cret") {
 		t.Error("a secret is to be seen")
 	}
+	damaged := "A" + cookie.Value[1:]
+	if damaged == cookie.Value {
+		damaged = "B" + cookie.Value[1:]
+	}
 	for _, c := range []struct {
 		name, query, want string
 		cookies           []*http.Cookie
 	}{
 		{"no cookie", "?code=x&state=" + state, "error: this browser has not started a login", nil},
-		{"damaged cookie", "?code=x&state=" + state, "error: this browser has not started a login", []*http.Cookie{{Name: cookie.Name, Value: "A" + cookie.Value[1:]}}},
+		{"damaged cookie", "?code=x&state=" + state, "error: this browser has not started a login", []*http.Cookie{{Name: cookie.Name, Value: damaged}}},
 		{"another login", "?code=x&state=y", "error: the response does not match", []*http.Cookie{cookie}},
 		{"nothing", "", "error: the response does not match", []*http.Cookie{cookie}},
 		{"refused", "?error=access_denied&error_description=%3Cscript%3E%0A%22" + strings.Repeat("x", 1000) + "&state=" + state, `error: the provider refused the login: "access_denied" "<script>\n\"xxx`, []*http.Cookie{cookie}},
