@@ -266,9 +266,14 @@ func TestStartWithoutRoom(t *testing.T) {
 		t.Errorf("SET: %q %v", r, err)
 	}
 	n.Disk().SetMinFree(0)
-	if r, err := c.do("SET", "k", "v"); r != "+OK\r\n" || err != nil {
-		t.Errorf("SET: %q %v", r, err)
-	}
+	// If the node has already reported its disk as full, that state lasts for some seconds.
+	c.wait("a write is accepted", func() bool {
+		r, err := c.do("SET", "k", "v")
+		if !errors.Is(err, store.ErrNoSpace) && (r != "+OK\r\n" || err != nil) {
+			t.Fatalf("SET: %q %v", r, err)
+		}
+		return err == nil
+	})
 }
 
 // TestPanickingCommand: a command that panics is left out by all replicas, the

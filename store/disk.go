@@ -121,6 +121,7 @@ func (d *Disk) lookAfter(most time.Duration) {
 func (d *Disk) SetMinFree(n int64) {
 	d.minFree.Store(n)
 	d.measure()
+	d.updateRoom() // measure skips this if another measurement is in progress.
 }
 
 // Free returns the bytes free at the last look.
@@ -335,13 +336,18 @@ func (d *Disk) measureNow() {
 		free = d.host.FreeBytes()
 	}
 	d.free.Store(free)
-	room := free - d.minFree.Load()
-	d.full.Store(room < 0)
+	d.updateRoom()
+}
+
+// updateRoom derives full and logRoom from the last measurement and the current minimum.
+func (d *Disk) updateRoom() {
 	d.mu.Lock()
+	defer d.mu.Unlock()
+	room := d.free.Load() - d.minFree.Load()
+	d.full.Store(room < 0)
 	for o := range d.groups {
 		room -= o.next()
 	}
-	d.mu.Unlock()
 	d.logRoom.Store(room)
 }
 

@@ -39,6 +39,20 @@ func TestDiskHangs(t *testing.T) {
 	}
 }
 
+// TestMinFreeDuringMeasurement checks that a new minimum applies at once, although a measurement of
+// the free space is in progress.
+func TestMinFreeDuringMeasurement(t *testing.T) {
+	d := &Disk{}
+	d.free.Store(1000)
+	d.measuring.Store(true)
+	for _, minimum := range []int64{1001, 1000} {
+		d.SetMinFree(minimum)
+		if full, room := d.Full(), d.LogRoom(); full != (minimum > 1000) || room != 1000-minimum {
+			t.Errorf("with a minimum of %d bytes, full is %v and the log may grow by %d", minimum, full, room)
+		}
+	}
+}
+
 // TestLookAge: the less room there is, the sooner it may be gone.
 func TestLookAge(t *testing.T) {
 	for _, c := range []struct {

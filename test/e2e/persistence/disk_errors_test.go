@@ -107,7 +107,11 @@ func TestMinFree(t *testing.T) {
 		return nil
 	})
 	e2e.Text(t, addr, "CONFIG", "SET", "quorate-min-free-bytes", "0")
-	e2e.Text(t, addr, "SET", "k", "v")
+	// If the node has already reported its disk as full, that state lasts for some seconds.
+	e2e.Eventually(t, "a write is accepted", func() error {
+		_, err := e2e.Ask(addr, "SET", "k", "v")
+		return err
+	})
 	e2e.Eventually(t, "the log says that it is over", func() error {
 		if log := c.LogTails(5); !strings.Contains(log, "enough free disk space again") {
 			return errors.New(log)
