@@ -208,8 +208,9 @@ func (r *report) summarize(out io.Writer) error {
 	r.printSkipped(out)
 	printBriefly(out, "Flaky (passed only when retried; each one is a fault to fix):", flakes)
 	printBriefly(out, "Failed (the full output is above):", failures)
-	fmt.Fprintf(out, "\n%d passed, %d skipped, %d flaky, %d failed in %s, with %s of CPU time\n", len(r.with(passed)),
-		len(r.with(skipped)), len(flakes), len(failures), time.Since(started).Round(time.Second), childrenCPU().Round(time.Second))
+	fmt.Fprintf(out, "\n%s elapsed, %s of CPU time, %d flaky\n",
+		time.Since(started).Round(time.Second), childrenCPU().Round(time.Second), len(flakes))
+	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", len(r.with(passed)), len(failures), len(r.with(skipped)))
 	if len(failures) > 0 {
 		return errors.New("tests failed")
 	}
