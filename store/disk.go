@@ -121,7 +121,10 @@ func (d *Disk) lookAfter(most time.Duration) {
 func (d *Disk) SetMinFree(n int64) {
 	d.minFree.Store(n)
 	d.measure()
-	d.updateRoom() // measure skips this if another measurement is in progress.
+	// measure does nothing while another measurement is in progress. Zero may mean "never measured".
+	if d.free.Load() > 0 {
+		d.updateRoom()
+	}
 }
 
 // Free returns the bytes free at the last look.
