@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -381,6 +382,7 @@ func (s *Waiters) touch(db int, key []byte) {
 	if s.n.Load() == 0 {
 		return
 	}
+	defer panics.Exit() // The apply loop calls this, and a rebuild keeps the waiters.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mark(watchedKey{db, string(key)})
@@ -391,6 +393,7 @@ func (s *Waiters) returned() {
 	if s.n.Load() == 0 {
 		return
 	}
+	defer panics.Exit() // As in touch.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, k := range s.held {
@@ -416,6 +419,7 @@ func (s *Waiters) touchDB(n int, db *keyspace.DB) {
 	if s.n.Load() == 0 {
 		return
 	}
+	defer panics.Exit() // As in touch.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, gone := range []bool{true, false} {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/delivery"
 	"github.com/quorate/quorate/rules"
@@ -160,6 +161,7 @@ func (m *shardMessages) Event(from fsm.Source, class byte, event string, db int,
 
 // Publish implements fsm.Messages.
 func (m *shardMessages) Publish(from fsm.Source, shard bool, channel, payload []byte) {
+	defer panics.Exit() // The apply loop calls this, and a rebuild keeps the queued messages.
 	if !m.ordered(from) {
 		if from.Answered() {
 			m.publish(shard, channel, payload)

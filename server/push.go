@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/aof"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -117,6 +118,7 @@ func (l *listener) Wanted(g *store.Group) (db int, wanted bool) {
 
 // Effects implements store.Feed.
 func (l *listener) Effects(g *store.Group, e fsm.Effects) {
+	defer panics.Exit() // The apply loop calls this, and a rebuild keeps the feed's readers.
 	l.aof.Append(g.ID(), e.Commands, e.DB, e.Whole)
 	if s := l.srv.Load(); s != nil {
 		s.Effects(g, e)

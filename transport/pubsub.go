@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/glob"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -101,6 +102,7 @@ func (h *hub) removeLocked(s subscriber, kind int, name string) {
 // publish delivers a message to this node's subscribers and returns how many
 // deliveries that were.
 func (h *hub) publish(kind int, channel, payload []byte) (n int64) {
+	defer panics.Exit() // The apply loop calls this, and a rebuild keeps the subscriptions.
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if t := h.topics[kind][string(channel)]; t != nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -166,6 +167,7 @@ func (t *tracker) Changed(client int64, key []byte) {
 	if t.clients.Load() == 0 {
 		return
 	}
+	defer panics.Exit() // The apply loop calls this, and a rebuild keeps the tracker.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.keys[string(key)] != nil {
@@ -216,6 +218,7 @@ func (t *tracker) Applied() {
 	if t.clients.Load() == 0 {
 		return
 	}
+	defer panics.Exit() // As in Changed.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.pending {
@@ -242,6 +245,7 @@ func (t *tracker) Replaced() {
 	if t.clients.Load() == 0 {
 		return
 	}
+	defer panics.Exit() // As in Changed.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.forgetAllLocked(0, math.MaxUint64)
@@ -253,6 +257,7 @@ func (t *tracker) replacedIn(group uint32) {
 	if t.clients.Load() == 0 {
 		return
 	}
+	defer panics.Exit() // As in Changed.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.notices++

@@ -8,6 +8,8 @@
 //   - A read or a search query changes nothing, and discards its replies (fsm/read.go,
 //     fsm/search/reader.go).
 //   - The trial of a blocking command discards its scratch copy of the keys (fsm/scratch.go).
+//   - The compiler of the old Lua engine discards the function that it was compiling
+//     (fsm/lua/compile.go).
 //   - An update of a search index discards that index (fsm/search/index.go).
 //   - The apply loop discards the shard's state machine, and rebuilds it (fsm/poison.go).
 //   - Opening a damaged bbolt file discards that file's handle, and fails (store/files.go).

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/store"
 )
 
@@ -97,6 +98,7 @@ func (c changes) Changed(client int64, key []byte) {
 	if !c.leads.Load() {
 		return
 	}
+	defer panics.Exit() // The apply loop calls this, and a rebuild keeps the streams.
 	c.own.Changed(client, key)
 	for _, h := range c.all() {
 		if len(key) > largestKey {
@@ -112,6 +114,7 @@ func (c changes) Applied() {
 	if !c.leads.Load() {
 		return
 	}
+	defer panics.Exit() // As in Changed.
 	c.own.Applied()
 	for _, h := range c.all() {
 		h.endEntry()
@@ -123,6 +126,7 @@ func (c changes) Replaced() {
 	if !c.leads.Load() {
 		return // The primary reports it.
 	}
+	defer panics.Exit() // As in Changed.
 	c.f.replaced()
 	for _, h := range c.all() {
 		h.add(noticeReplaced, nil)
