@@ -20,8 +20,8 @@ func TestAdoptLarge(t *testing.T) {
 	if *large == 0 {
 		t.Skip("without -databases.large")
 	}
-	patience = 10 * time.Minute
-	promised = "16gb"
+	override(t, &patience, 10*time.Minute)
+	override(t, &promised, "16gb")
 	w := begin(t, 3)
 	const secret = "a password of clients"
 	h := &hand{port: 6379, on: []int{0}, lines: []string{"maxmemory 4gb"}}

@@ -21,7 +21,7 @@ func TestMany(t *testing.T) {
 	if *many == 0 {
 		t.Skip("without -databases.many")
 	}
-	promised = "8gb"
+	override(t, &promised, "8gb")
 	w := begin(t, 3)
 	w.api.Transport.(*http.Transport).DisableKeepAlives = false
 	var first []time.Duration
@@ -113,4 +113,11 @@ func (w *world) processorTime() time.Duration {
 	sum, err := harness.CPUTime(pids)
 	w.must(err)
 	return sum
+}
+
+// override changes a setting of this package until the test and its machines have ended.
+func override[T any](t *testing.T, setting *T, value T) {
+	before := *setting
+	*setting = value
+	t.Cleanup(func() { *setting = before })
 }
