@@ -76,9 +76,9 @@ func NewPlan(seed uint64) *Plan {
 	case style < 8:
 		p.drawFaults(r)
 	}
-	// With low limits, a cross-shard transaction takes so many round trips that distance overloads
-	// its keys.
-	p.Distant = p.Distant && (len(p.Knobs) == 0 || !p.sharded())
+	// With low limits, a cross-shard transaction or a long reply takes hundreds of round trips, and
+	// clients of a distant node would time out.
+	p.Distant = p.Distant && len(p.Knobs) == 0
 	p.Features = p.deployment().Limit(p.Features)
 	if p.Has(rules.Leases) {
 		p.Outages = drawOutages(stream(3), p.Topology)

@@ -113,6 +113,7 @@ func (d Deployment) Limit(f Features) Features {
 	}{
 		{&f.Fence, rules.Leases, true},
 		{&f.Documents, max(rules.Search, rules.Captures, rules.TimeSeries), true},
+		{&f.Scripts, rules.ScriptSlots, d.Cluster && !f.OneSlot},
 		{&f.Forgeries, rules.TypedResults, true},
 		{&f.Links, rules.StandaloneSeries, true},
 		{&f.OneShard, rules.StandaloneSeries, true},
