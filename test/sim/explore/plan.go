@@ -79,11 +79,24 @@ func NewPlan(seed uint64) *Plan {
 	// With low limits, a cross-shard transaction or a long reply takes hundreds of round trips, and
 	// clients of a distant node would time out.
 	p.Distant = p.Distant && len(p.Knobs) == 0
+	if p.sharded() {
+		p.widenReorderBuffer()
+	}
 	p.Features = p.deployment().Limit(p.Features)
 	if p.Has(rules.Leases) {
 		p.Outages = drawOutages(stream(3), p.Topology)
 	}
 	return p
+}
+
+// widenReorderBuffer raises a lowered limit of the regions' reorder buffers to the top of its
+// range. A stream with a full buffer waits for a second. If a single write fills it, each
+// cross-shard transaction takes that long, and the secondary region falls minutes behind.
+func (p *Plan) widenReorderBuffer() {
+	r := knob.Ranges[knob.RegionHeld]
+	if i := slices.IndexFunc(p.Knobs, func(k string) bool { return strings.HasPrefix(k, r.Name+"=") }); i >= 0 {
+		p.Knobs[i] = fmt.Sprintf("%s=%d", r.Name, r.Most)
+	}
 }
 
 func (p *Plan) deployment() mixed.Deployment {
