@@ -101,7 +101,7 @@ func (p *Plan) widenReorderBuffer() {
 
 func (p *Plan) deployment() mixed.Deployment {
 	return mixed.Deployment{Settings: p.Settings, Sharded: p.sharded(), Migrates: p.has("migration"),
-		Cluster: p.Cluster, Replicas: p.Replicas, Regions: p.Secondary > 0}
+		Cluster: p.Cluster, Replicas: p.Replicas, Regions: p.Secondary > 0, Distant: p.Distant}
 }
 
 // has reports whether a kind of fault occurs in the rounds.

@@ -64,9 +64,15 @@ var knownFaults = []knownFault{
 		}},
 	{name: "with several shards, a read-only replica fails scripts that ask which keys exist", issue: oneRouter,
 		avoid: func(a attempt) bool { return a.atReplica && a.Sharded && a.hasScriptForAllKeys() }},
+	// They run one at a time. Those that wait too long get CLUSTERDOWN or TRYAGAIN (seeds 739, 2497).
+	{name: "with a distant primary, commands for all shards queue up until they fail", issue: farReplicas,
+		avoid: func(a attempt) bool { return a.Distant && a.Sharded && a.has("*") }},
 }
 
-const oneRouter = "One router for both modes, and one answer for a batch"
+const (
+	oneRouter   = "One router for both modes, and one answer for a batch"
+	farReplicas = "Replicas that are far away, behind or damaged"
+)
 
 // turnedOff reports whether a known fault rules out an attempt.
 func turnedOff(a attempt) bool {

@@ -35,6 +35,7 @@ type Server struct {
 	Sharded   bool // It has several shards, or may get them.
 	Cluster   bool // It is in cluster mode.
 	Secondary bool // It is a secondary region.
+	Distant   bool // One node is far from the others.
 	Foreign   bool // It is Valkey, whose error texts differ.
 
 	Replicas      bool // All nodes but the first have started as read-only replicas.

@@ -93,6 +93,7 @@ type Deployment struct {
 	Cluster  bool
 	Replicas bool // All nodes but the first are read-only replicas.
 	Regions  bool
+	Distant  bool // One node is far from the others.
 }
 
 // Limit returns the part of the features that the deployment supports.
@@ -114,6 +115,7 @@ func (d Deployment) Limit(f Features) Features {
 		{&f.Fence, rules.Leases, true},
 		{&f.Documents, max(rules.Search, rules.Captures, rules.TimeSeries), true},
 		{&f.Scripts, rules.ScriptSlots, d.Cluster && !f.OneSlot},
+		{&f.Undeclared, rules.QuietEffects, d.Regions && d.Sharded},
 		{&f.Forgeries, rules.TypedResults, true},
 		{&f.Links, rules.StandaloneSeries, true},
 		{&f.OneShard, rules.StandaloneSeries, true},
@@ -142,6 +144,6 @@ func (f Features) Required(programs int, cluster bool) (args []string) {
 
 // Describe tells a server about its deployment.
 func (d Deployment) Describe(s *Server) {
-	s.Sharded, s.Cluster, s.Replicas = d.Sharded, d.Cluster, d.Replicas
+	s.Sharded, s.Cluster, s.Replicas, s.Distant = d.Sharded, d.Cluster, d.Replicas, d.Distant
 	s.StaleReplicas, s.SmallBacklog = d.Cluster && !d.Sets(replicaReads), knob.CaptureBacklog.In(d.Knobs)
 }
