@@ -151,6 +151,7 @@ func (m *shardMessages) emit(from fsm.Source, kind delivery.Kind, channel, paylo
 
 // Event implements fsm.Messages.
 func (m *shardMessages) Event(from fsm.Source, class byte, event string, db int, key []byte) {
+	defer panics.Exit() // The apply loop calls this, and a rebuild keeps the queued messages.
 	switch {
 	case !m.ordered(from):
 		m.events(class, event, db, key)
@@ -161,7 +162,7 @@ func (m *shardMessages) Event(from fsm.Source, class byte, event string, db int,
 
 // Publish implements fsm.Messages.
 func (m *shardMessages) Publish(from fsm.Source, shard bool, channel, payload []byte) {
-	defer panics.Exit() // The apply loop calls this, and a rebuild keeps the queued messages.
+	defer panics.Exit() // As in Event.
 	if !m.ordered(from) {
 		if from.Answered() {
 			m.publish(shard, channel, payload)
