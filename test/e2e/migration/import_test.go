@@ -321,7 +321,14 @@ func TestMoveInFailover(t *testing.T) {
 	if full, err := e2e.InfoOf(o.addr, "stats", "sync_full"); err != nil || full != "1" {
 		t.Errorf("the old server has sent its whole state %s times: %v", full, err)
 	}
-	o.moveOut(c.Addrs())
+	o.moveOut([]string{c.Addr(0), c.Addr(2)})
+	// As in Redis, the node that was told to follow has become a read-only replica.
+	if r, err := e2e.Ask(c.Addr(1), "SET", "new", "2"); err == nil || !strings.HasPrefix(string(r.Str), "READONLY ") {
+		t.Errorf("a write at the replica: %s %v", r.Raw, err)
+	}
+	if got, want := e2e.Text(t, c.Addr(1), "DEBUG", "DIGEST"), e2e.Text(t, c.Addr(0), "DEBUG", "DIGEST"); got != want {
+		t.Errorf("the replica has digest %s, want %s", got, want)
+	}
 }
 
 // TestReplicaOfRefusals checks that REPLICAOF immediately rejects an invalid source and changes
