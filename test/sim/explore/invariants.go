@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
@@ -130,11 +131,16 @@ func idleState(g *store.Group, last uint64) (state string, err error) {
 var forClient = regexp.MustCompile(
 	`\(\*Session\)\.runUnit|\(\*Group\)\.(guardWaits|endOrphans|reportWait)|\(\*blocked\)\.run|\(\*Coordinator\)\.(transact|borrow|takeBack)`)
 
+// forRemoteWaits matches those that run while a forwarded command is blocked.
+var forRemoteWaits = regexp.MustCompile(`\(\*Group\)\.(guardWaits|endOrphans)`)
+
 // requestsEnded returns the stack of such a goroutine. Unlike leaks, it sees those that would end with
 // their server.
-func requestsEnded() error {
+func (w *world) requestsEnded() error {
+	// Documented: before this rule, a wait can last forever after a fault, as on a removed node.
+	orphans := !w.plan.Has(rules.OrphanedWaits) && !w.plan.healthy(w.plan.Rounds)
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
-		if forClient.MatchString(stack) {
+		if forClient.MatchString(stack) && (!orphans || !forRemoteWaits.MatchString(stack)) {
 			time.Sleep(5 * time.Second) // Collecting the stacks is expensive.
 			return errors.New(stack)
 		}

@@ -166,7 +166,7 @@ func (w *world) test() {
 	w.result.Units = mixed.Counts(histories)
 	if converged {
 		w.checkHistories(load, histories)
-		if err := await(convergenceBound, requestsEnded); err != nil {
+		if err := await(convergenceBound, w.requestsEnded); err != nil {
 			w.report(&mixed.Finding{Kind: "a request outlives its client", Detail: err.Error()})
 		}
 		w.checkLeases()
