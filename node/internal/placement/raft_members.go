@@ -254,10 +254,12 @@ func (p *Placement) ReconcileMembers(ctx context.Context, m *slots.Map, r *store
 	return true
 }
 
-func (p *Placement) logStep(what, id string, err error) {
+// logStep logs the outcome of a step, and reports whether it succeeded.
+func (p *Placement) logStep(what, id string, err error) bool {
 	if err != nil {
 		p.n.Log.Debug(what+": not done yet", "node", id, "error", err)
-		return
+		return false
 	}
 	p.n.Log.Info(what, "node", id)
+	return true
 }

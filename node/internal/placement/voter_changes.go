@@ -41,8 +41,9 @@ func (p *Placement) LogVoters(r *store.Replica, nodes int) {
 }
 
 // ReconcileVoters moves a group that this node leads one step towards the wanted voters, and
-// reports whether the caller should continue with the next step at once. first is the node that
-// should lead, which is the first to get a vote, or "".
+// reports whether the step succeeded. The caller then continues with the next one at once, but must
+// not retry a failure without a pause. first is the node that should lead, which is the first to get
+// a vote, or "".
 func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.Replica, first string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -71,26 +72,27 @@ func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.
 		for _, l := range missing {
 			if err := r.Ready(ctx, l.ID, l.PeerAddr()); err != nil {
 				p.logStep("promote replica", l.ID, err)
-				return false // Returning true would make the caller retry immediately.
+				return false
 			}
 		}
+		promoted := false
 		for _, l := range missing {
-			p.logStep("promote replica", l.ID, r.Promote(ctx, l.ID, l.PeerAddr()))
+			promoted = p.logStep("promote replica", l.ID, r.Promote(ctx, l.ID, l.PeerAddr())) || promoted
 		}
+		return promoted
 	case slices.ContainsFunc(extra, func(s raft.Server) bool { return string(s.ID) == p.n.ID() }):
 		if !slices.Contains(want, first) { // The designated leader is leaving.
 			first = want[0]
 		}
-		p.logStep("transfer leadership to the designated node", first, p.giveTo(ctx, m, r, first))
+		return p.logStep("transfer leadership to the designated node", first, p.giveTo(ctx, m, r, first))
 	default:
 		one, enough := leastNeeded(extra, have, func(id string) bool { return id == p.n.ID() || p.n.Mux.Up(id) })
 		if !enough {
 			p.n.Log.Debug("not demoting a voter: too few of the other voters respond", "node", one.ID)
 			return false
 		}
-		p.logStep("demote a replica to non-voter", string(one.ID), r.Demote(string(one.ID)))
+		return p.logStep("demote a replica to non-voter", string(one.ID), r.Demote(string(one.ID)))
 	}
-	return true
 }
 
 // giveTo transfers a group's leadership to a node.
