@@ -20,8 +20,8 @@ var serverCommands = []*Command{
 		Summary: "Returns the number of keys in the database.",
 		Differs: "In cluster mode, the command counts the keys that `SCAN` covers. While " +
 			"one node has taken over another's slots, both nodes count the keys in them. To " +
-			"get a correct total, add up the masters in `CLUSTER SLOTS`, not those in `CLUSTER " +
-			"NODES`.",
+			"get a correct total, send `CLUSTER COUNTKEYSINSLOT` for each slot to its master in " +
+			"`CLUSTER SLOTS`.",
 		Tips: []string{"request_policy:all_shards", "response_policy:agg_sum"},
 	}},
 	{Write: onWrite(flushall), Reach: ChangesAll, Spec: command.Spec{

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"time"
 
@@ -156,12 +155,13 @@ func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unm
 	if c.partly > 0 {
 		show.warn("%d time series, t-digests or Top-K sketches were compared only in part, because Redis keeps another internal state", c.partly)
 	}
-	total := int64(0)
-	err = top.everywhere(ctx, func() { total, c.found.Libraries = 0, 0 }, func(s *conn) error {
-		n, err := c.server(s, contents, top, o.DB)
-		total += n
-		return err
-	})
+	if len(contents.Libraries) > 0 {
+		err = top.everywhere(ctx, func() { c.found.Libraries = 0 }, func(s *conn) error { return c.libraries(s, contents) })
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	total, err := top.countKeys(ctx, o.DB, show)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -215,43 +215,18 @@ func (c *comparing) take(_ context.Context, _ *conn, it *item, answers []answer)
 	return true, nil
 }
 
-// server counts the keys of a server, and compares its function libraries.
-func (c *comparing) server(s *conn, contents *Contents, top *topology, only int) (keys int64, err error) {
-	if len(contents.Libraries) > 0 {
-		there, err := s.libraries()
-		if err != nil {
-			return 0, err
-		}
-		for _, code := range contents.Libraries {
-			if there[libraryName(code)] != code {
-				c.found.Libraries++
-			}
+// libraries compares the function libraries of one server with the source's.
+func (c *comparing) libraries(s *conn, contents *Contents) error {
+	there, err := s.libraries()
+	if err != nil {
+		return err
+	}
+	for _, code := range contents.Libraries {
+		if there[libraryName(code)] != code {
+			c.found.Libraries++
 		}
 	}
-	if top.isCluster() && !top.several {
-		r, err := s.do("DBSIZE")
-		return r.Int, err
-	}
-	r, err := s.do("INFO", "keyspace")
-	for line := range strings.Lines(string(r.Text)) {
-		var db int
-		var n int64
-		if _, err := fmt.Sscanf(line, "db%d:keys=%d,", &db, &n); err != nil || only >= 0 && only != db {
-			continue
-		}
-		if top.isCluster() { // where several servers may have a key, DBSIZE counts it at one
-			if err := s.enter(db); err != nil {
-				return 0, err
-			}
-			r, err := s.do("DBSIZE")
-			if err != nil {
-				return 0, err
-			}
-			n = r.Int
-		}
-		keys += n
-	}
-	return keys, err
+	return nil
 }
 
 // compareCommands ask for what a comparison needs.

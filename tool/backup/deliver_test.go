@@ -28,6 +28,9 @@ type fakeServer struct {
 	elections int    // how many of the first flush commands each raise the cluster's epoch
 	libraries string // The reply to FUNCTION LIST, even after a flush.
 
+	size   string                   // The reply to DBSIZE.
+	inSlot func(slot string) string // The reply to CLUSTER COUNTKEYSINSLOT.
+
 	addr string
 	mu   sync.Mutex
 	has  map[string][]byte // payloads
@@ -111,7 +114,12 @@ func (f *fakeServer) answer(args []string, slot *int) (reply string, hangUp bool
 			text := fmt.Sprintf("cluster_current_epoch:%d\r\n", min(f.flushed, f.elections))
 			return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text), false
 		}
+		if args[1] == "COUNTKEYSINSLOT" {
+			return f.inSlot(args[2]), false
+		}
 		return f.slots(), false
+	case "DBSIZE":
+		return f.size, false
 	case "RESTORE":
 		if args[2] == "1" { // ms since 1970: the value has expired
 			return f.tried(args[1]), false
