@@ -110,6 +110,9 @@ func TestMinFree(t *testing.T) {
 	// If the node has already reported its disk as full, that state lasts for some seconds.
 	e2e.Eventually(t, "a write is accepted", func() error {
 		_, err := e2e.Ask(addr, "SET", "k", "v")
+		if err != nil && !strings.Contains(err.Error(), "MISCONF") {
+			t.Fatal(err)
+		}
 		return err
 	})
 	e2e.Eventually(t, "the log says that it is over", func() error {
