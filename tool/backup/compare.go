@@ -161,7 +161,7 @@ func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unm
 			return nil, nil, err
 		}
 	}
-	total, err := top.countKeys(ctx, o.DB, show)
+	total, err := top.countKeys(ctx, o.DB, server.quorate)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -28,8 +28,8 @@ type fakeServer struct {
 	elections int    // how many of the first flush commands each raise the cluster's epoch
 	libraries string // The reply to FUNCTION LIST, even after a flush.
 
-	size   string                   // The reply to DBSIZE.
-	inSlot func(slot string) string // The reply to CLUSTER COUNTKEYSINSLOT.
+	size  string // The reply to DBSIZE.
+	stats string // The reply to CLUSTER SLOT-STATS.
 
 	addr string
 	mu   sync.Mutex
@@ -114,8 +114,8 @@ func (f *fakeServer) answer(args []string, slot *int) (reply string, hangUp bool
 			text := fmt.Sprintf("cluster_current_epoch:%d\r\n", min(f.flushed, f.elections))
 			return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text), false
 		}
-		if args[1] == "COUNTKEYSINSLOT" {
-			return f.inSlot(args[2]), false
+		if args[1] == "SLOT-STATS" {
+			return f.stats, false
 		}
 		return f.slots(), false
 	case "DBSIZE":

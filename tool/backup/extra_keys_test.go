@@ -1,62 +1,60 @@
 package backup
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
 
-// newCountedPair returns two primaries, each of which has a replica of the other's shard. The first
-// shard has 3 keys in slot 7, and the second has 4 keys in slot 9000.
-func newCountedPair(t *testing.T) (a, b *fakeServer) {
-	a, b = newFakeServer(t), newFakeServer(t)
-	a.slots = func() string { return "*2\r\n" + a.row(0, 99) + b.row(100, 16383) }
-	a.size, b.size = ":3\r\n", ":4\r\n"
-	a.inSlot = func(slot string) string {
-		if n, ok := map[string]string{"7": ":3\r\n", "9000": ":4\r\n"}[slot]; ok {
-			return n
-		}
-		return ":0\r\n"
+// slotStats returns a reply to CLUSTER SLOT-STATS. Slot 7 has 3 keys, and slot 9000 has 4.
+func slotStats(first, last int) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "*%d\r\n", last-first+1)
+	keys := map[int]int{7: 3, 9000: 4}
+	for slot := first; slot <= last; slot++ {
+		fmt.Fprintf(&b, "*2\r\n:%d\r\n*2\r\n+key-count\r\n:%d\r\n", slot, keys[slot])
 	}
-	b.inSlot = a.inSlot
-	return a, b
+	return b.String()
 }
 
-// checkExtra compares an empty file with a cluster from newCountedPair.
-func checkExtra(t *testing.T, seed *fakeServer) {
-	t.Helper()
-	against := &Access{Addr: seed.addr, Timeout: time.Minute}
-	v, err := Verify(t.Context(), VerifyOptions{From: writeRDB(t, 0), Against: against, DB: -1})
-	if err != nil {
-		t.Fatal(err)
+// TestExtraKeys compares an empty file with a cluster of two primaries that has seven keys.
+func TestExtraKeys(t *testing.T) {
+	for name, change := range map[string]func(a, b *fakeServer){
+		"a node also reports the shard that will return to it": func(a, _ *fakeServer) {
+			a.size, a.stats = ":7\r\n", slotStats(0, 16383)
+		},
+		"a shard moves to a node that was not a primary": func(a, _ *fakeServer) {
+			before := "*1\r\n" + a.row(0, 16383)
+			after := a.slots
+			a.slots = func() string {
+				a.slots = after
+				return before
+			}
+		},
+		"the user may run only DBSIZE": func(a, b *fakeServer) {
+			a.stats = "-NOPERM this user may not run that command\r\n"
+			b.stats = a.stats
+		},
+		"Redis has imported keys of a slot that it does not own yet": func(a, b *fakeServer) {
+			a.info, a.stats, b.stats = "", "*0\r\n", "*0\r\n"
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newFakeServer(t), newFakeServer(t)
+			a.info = "quorate_version:0.9.0\r\n"
+			a.slots = func() string { return "*2\r\n" + a.row(0, 99) + b.row(100, 16383) }
+			a.size, a.stats = ":3\r\n", slotStats(0, 99)
+			b.size, b.stats = ":4\r\n", slotStats(100, 16383)
+			change(a, b)
+			against := &Access{Addr: a.addr, Timeout: time.Minute}
+			v, err := Verify(t.Context(), VerifyOptions{From: writeRDB(t, 0), Against: against, DB: -1})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if v.Compared.Extra != 7 {
+				t.Errorf("got %d extra keys, want 7", v.Compared.Extra)
+			}
+		})
 	}
-	if v.Compared.Extra != 7 {
-		t.Errorf("got %d extra keys, want 7", v.Compared.Extra)
-	}
-}
-
-// After a failover, a node's DBSIZE includes the shard that will return to it.
-func TestExtraKeysAreCountedOnce(t *testing.T) {
-	a, _ := newCountedPair(t)
-	a.size = ":7\r\n"
-	checkExtra(t, a)
-}
-
-// A node reports no keys in a slot that it has just lost.
-func TestExtraKeysFollowPrimary(t *testing.T) {
-	a, b := newCountedPair(t)
-	before := a.slots
-	a.slots = func() string {
-		a.slots = func() string { return "*1\r\n" + a.row(0, 16383) }
-		return before()
-	}
-	a.size, b.size = ":7\r\n", ":0\r\n"
-	b.inSlot = func(string) string { return ":0\r\n" }
-	checkExtra(t, a)
-}
-
-func TestExtraKeysWithOnlyDBSize(t *testing.T) {
-	a, b := newCountedPair(t)
-	a.inSlot = func(string) string { return "-NOPERM this user may not run that command\r\n" }
-	b.inSlot = a.inSlot
-	checkExtra(t, a)
 }

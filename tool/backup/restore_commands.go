@@ -72,7 +72,7 @@ func (r *restoring) functions(ctx context.Context) error {
 		return nil
 	}
 	busy := map[string]bool{}
-	err := r.top.inAllShards(ctx, func() {}, func(c *conn) error {
+	err := r.top.everywhere(ctx, func() {}, func(c *conn) error {
 		there, err := c.libraries()
 		if err != nil {
 			return err
