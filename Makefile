@@ -16,6 +16,10 @@ endif
 export GOFLAGS := $(GOFLAGS) '-overlay=$(OVERLAY)'
 endif
 endif
+# Go's test cache would repeat the result of another planted bug, or of an earlier new seed.
+ifneq ($(QUORATE_PLANTED)$(QUORATE_SEED),)
+export GOFLAGS := $(GOFLAGS) -count=1
+endif
 # This tag enables fault points, knobs and simulated servers, and overwrites freed memory. Tests only.
 HOOKS := -tags=hooks
 

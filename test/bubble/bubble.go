@@ -53,6 +53,8 @@ func Run(t *testing.T, test func(t *testing.T)) {
 		enter(t, test)
 		return
 	}
+	// Go's test cache notices only the variables that this process reads.
+	_ = os.Getenv("QUORATE_SEED")
 	child := exec.CommandContext(t.Context(), os.Args[0], childArgs(t)...)
 	child.Env = append(os.Environ(), childEnv+"=yes", flaky.Env+"=", keycost.Cheap+"=yes", "GOMAXPROCS=1")
 	out, err := child.CombinedOutput()

@@ -11,7 +11,7 @@
 // overlay. Servers that the test builds inherit it through GOFLAGS.
 //
 //	export QUORATE_PLANTED='a flush writes no reset'
-//	GOFLAGS="-overlay=$(go run ./test/catch -overlay)" go test -tags hooks ./fsm
+//	GOFLAGS="-overlay=$(go run ./test/catch -overlay)" go test -count=1 -tags hooks ./fsm
 package main
 
 import (
