@@ -426,7 +426,7 @@ func (cc *ClusterCommands) clusterGetKeys(s *transport.Session, args [][]byte) {
 		return
 	}
 	var keys []string
-	if g != nil && !cc.a.Node.Slots.Assigned(int(slot)) { // else redis-cli has them on their way
+	if g != nil && !cc.handedOver(int(slot)) {
 		g.View(func(m *fsm.Machine) {
 			d := m.Keyspace().DB(s.DB()).Slot(uint16(slot))
 			for i := 0; i < d.Len() && int64(i) < count; i++ {

@@ -325,7 +325,7 @@ func (cc *ClusterCommands) clusterSetSlot(s *transport.Session, args [][]byte) {
 		if to == nil {
 			return
 		}
-		if owner == self && (preferred || cc.a.marks.migratingTo(slot) != "") && to.ID != self && !cc.a.Node.Slots.Assigned(slot) {
+		if owner == self && (preferred || cc.a.marks.migratingTo(slot) != "") && to.ID != self && !cc.handedOver(slot) {
 			keys, problem := cc.keysIn(slot)
 			if keys > 0 {
 				problem = "ERR Can't assign hashslot " + strconv.Itoa(slot) + " to a different node while I still hold keys for this hash slot."
@@ -379,6 +379,18 @@ func (cc *ClusterCommands) MigrateSlot(ctx context.Context, slot int, host, port
 		return true, problemOf(err)
 	}
 	return true, ""
+}
+
+// handedOver reports whether a slot's keys have left this node, as redis-cli must see it. Either
+// their move is queued, or they are in the shard of the migration's target. This node may lead that
+// shard for a while, after a failover or while the shard is new.
+func (cc *ClusterCommands) handedOver(slot int) bool {
+	if cc.a.Node.Slots.Assigned(slot) {
+		return true
+	}
+	m, to := cc.a.Node.Map(), cc.a.marks.migratingTo(slot)
+	g := m.Serving(slot)
+	return to != "" && g != nil && g == m.HomeOf(to)
 }
 
 func sameHost(a, b string) bool {
