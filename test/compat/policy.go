@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/test/wire"
 	"github.com/quorate/quorate/transport"
 )
@@ -186,7 +187,7 @@ func withoutWait(names wire.Reply) wire.Reply {
 // later are the commands that Redis has only had since 7.2, as their entries in the command table say.
 var later = func() map[string]bool {
 	names := map[string]bool{}
-	for _, n := range transport.NewTable().All() {
+	for _, n := range transport.NewTable((&admin.Admin{}).Commands()...).All() {
 		for _, s := range append(transport.Subcommands(n), n) {
 			if s.Spec.Newer() {
 				names[s.Spec.FullName()] = true

@@ -303,3 +303,12 @@ func TestGeneratorReachesCommandsAndEncodings(t *testing.T) {
 		}
 	}
 }
+
+// TestLaterCommands checks that the commands which redis-server lacks include those of every package.
+func TestLaterCommands(t *testing.T) {
+	for name, want := range map[string]bool{"xdelex": true, "changes|list": true, "ft.search": true, "xadd": false, "config|get": false} {
+		if later[name] != want {
+			t.Errorf("%s counts as a later command: %t, want %t", name, later[name], want)
+		}
+	}
+}
