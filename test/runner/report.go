@@ -74,6 +74,8 @@ var (
 	// message matches the first line of a message from t.Log, t.Skip or t.Error.
 	message = regexp.MustCompile(`^\s+\w+\.go:\d+: `)
 	crash   = regexp.MustCompile(`^(panic: |fatal error: |WARNING: DATA RACE)`)
+	// fromChild matches what package bubble puts before the lines of a simulated test.
+	fromChild = regexp.MustCompile(`^\s+\| `)
 )
 
 // read consumes the output of "go test -json", and prints progress to out.
@@ -248,6 +250,7 @@ func printBriefly(out io.Writer, heading string, tests []*result) {
 	for _, t := range tests {
 		fmt.Fprintf(out, "  %s\n", t)
 		messages := slices.DeleteFunc(slices.Clone(t.output), func(line string) bool {
+			line = fromChild.ReplaceAllString(line, "")
 			return !message.MatchString(line) && !crash.MatchString(line)
 		})
 		messages = slices.CompactFunc(messages, func(a, b string) bool {
