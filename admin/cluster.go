@@ -245,10 +245,7 @@ func (cc *ClusterCommands) nodesText(tls, unused, times bool) string {
 			}
 		}
 		if id == cc.a.Node.ID() {
-			cc.a.marks.forget(func(slot int) (served, here bool) {
-				g := m.Serving(slot)
-				return g != nil, g != nil && g.Preferred == id
-			})
+			cc.forgetMoved(m)
 			b.WriteString(cc.a.marks.text())
 		}
 		b.WriteByte('\n')

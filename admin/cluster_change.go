@@ -65,14 +65,25 @@ func (m *slotMarks) forgetAll() {
 	clear(m.importing)
 }
 
-// forget deletes the marks of slots that have already moved. A redis-cli that was interrupted after
-// its last MIGRATE leaves such marks behind, and cannot fix a slot that is marked as leaving a node
-// that no longer owns it. Marks of unassigned slots are kept, as in Redis.
-func (m *slotMarks) forget(where func(slot int) (served, here bool)) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	maps.DeleteFunc(m.migrating, func(slot int, _ string) bool { served, here := where(slot); return served && !here })
-	maps.DeleteFunc(m.importing, func(slot int, _ string) bool { _, here := where(slot); return here })
+// forgetMoved deletes the marks of slots that have already moved. A redis-cli that was interrupted
+// after its last MIGRATE leaves such marks behind, and cannot fix a slot that is marked as leaving a
+// node that no longer owns it. Marks of unassigned slots are kept, as in Redis. So is the MIGRATING
+// mark of an interim primary, which MigrateSlot and handedOver need.
+func (cc *ClusterCommands) forgetMoved(m *slots.Map) {
+	self, local, marks := cc.a.Node.ID(), cc.a.Node.Groups(), &cc.a.marks
+	marks.mu.Lock()
+	defer marks.mu.Unlock()
+	maps.DeleteFunc(marks.migrating, func(slot int, _ string) bool {
+		g := m.Serving(slot)
+		if g == nil || g.Preferred == self || g.Leader == self {
+			return false
+		}
+		return local[g.ID] == nil || local[g.ID].Serving() == 0 // The map lags behind an election.
+	})
+	maps.DeleteFunc(marks.importing, func(slot int, _ string) bool {
+		g := m.Serving(slot)
+		return g != nil && g.Preferred == self
+	})
 }
 
 func (m *slotMarks) migratingTo(slot int) string {

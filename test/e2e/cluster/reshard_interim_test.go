@@ -43,6 +43,7 @@ func TestReshardFromInterimPrimary(t *testing.T) {
 		host, port, err := net.SplitHostPort(target)
 		e2e.Must(t, err)
 		e2e.AwaitText(t, source, "MIGRATE", host, port, "", "0", "60000", "KEYS", key)
+		e2e.Text(t, source, "CLUSTER", "NODES") // It deletes outdated marks.
 		if keys := e2e.Reply(t, source, "CLUSTER", "GETKEYSINSLOT", slot, "10").Strings(); len(keys) > 0 {
 			t.Errorf("the source still lists %q", keys)
 		}
