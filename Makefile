@@ -104,7 +104,8 @@ ALONE := $(ALONE)|EvictionSearch
 # CI sets RUNNERFLAGS and EXTRA_TESTFLAGS.
 RUNNER := $(GO) run ./test/runner $(RUNNERFLAGS)
 TESTFLAGS := $(HOOKS) -vet=off -timeout=30m $(EXTRA_TESTFLAGS)
-SERVERFLAGS := $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -p=1 -parallel=4
+# Go's test cache does not notice changes to a server that a test builds.
+SERVERFLAGS := $(TESTFLAGS) -count=1 '-skip=$(LONGER)|$(FAILOVER)' -p=1 -parallel=4
 test servertests mutate: export QUORATE_FIRST_RELEASE = skip
 
 test: formatted ## run gofmt, the unit tests, simulated clusters and a three-node failover; needs only Go and make
@@ -124,7 +125,7 @@ failures:
 
 unittests:
 	@mkdir -p bin; echo "Compiling and running the unit tests and the failover test"
-	@$(RUNNER) -record=bin/$@.txt $(TESTFLAGS) $(SHORT) -p=4 -parallel=4 $(UNITS) -- $(TESTFLAGS) '-run=$(FAILOVER)' ./test/e2e/cluster
+	@$(RUNNER) -record=bin/$@.txt $(TESTFLAGS) $(SHORT) -p=4 -parallel=4 $(UNITS) -- $(TESTFLAGS) -count=1 '-run=$(FAILOVER)' ./test/e2e/cluster
 
 servertests:
 	@mkdir -p bin; echo "Compiling and running the tests that start servers"
@@ -151,7 +152,7 @@ vet: formatted ## check formatting and run go vet
 
 race: export GORACE = suppressions=$(CURDIR)/test/race.txt
 race: ## test every package with the race detector
-	CGO_ENABLED=1 $(GO) test -race -timeout 30m ./...
+	CGO_ENABLED=1 $(GO) test -race -timeout 30m -count=1 ./...
 
 sim: ## run 50 two-minute fault simulations, and 25 more during slot migration
 	$(GO) test ./test/sim -run 'TestFaults|TestQueues|TestMoves' -sim.runs=50 -sim.time=2m -timeout 30m
@@ -184,7 +185,7 @@ databases: build ## create, change, move and delete managed databases at random 
 	$(GO) test ./test/databases -databases.time=$(DATABASES_TIME) -timeout 3h -v -count=1
 
 catch: ## check that the tests find planted bugs; CATCH_ARGS='-only TEXT' selects some
-	$(GO) test $(HOOKS) ./test/compat ./test/catch -run 'LiesAreFound|GeneratorReaches|TestQuick' -timeout 30m
+	$(GO) test $(HOOKS) ./test/compat ./test/catch -run 'LiesAreFound|GeneratorReaches|TestQuick' -timeout 30m -count=1
 	$(GO) run $(HOOKS) ./test/catch $(CATCH_ARGS)
 
 .PHONY: mutate

@@ -116,8 +116,6 @@ func Build(name string, flags ...string) (string, error) {
 	}
 	defer lock.Close()
 	aside := fmt.Sprintf("%s.%d", final, os.Getpid())
-	// The file is new after each run, even if its content isn't: so "go test" never takes results of tests from its cache that
-	// were made with an earlier server, which isn't part of the test's program.
 	if last, err := os.ReadFile(final); err == nil {
 		if err := os.WriteFile(aside, last, 0o755); err != nil { // if nothing has changed it isn't linked again
 			return "", err
