@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -23,6 +24,7 @@ type Moves struct {
 	steps         *ActiveSteps // Migration steps in progress.
 	settledGroups settledGroups
 	underWay      movesUnderWay // Progress of each migration.
+	imports       atomic.Uint64 // Counts the imports that this node's shards have begun.
 }
 
 // NewMoves returns the Moves of a node.
@@ -78,8 +80,9 @@ func (t *settledGroups) readyFor(ticket string) time.Duration {
 // maxOpenTickets is the number of tickets at which the table is cleared.
 const maxOpenTickets = 100
 
-// settledAt is the term and map version at which a shard's slots needed no more work.
-type settledAt struct{ term, version uint64 }
+// settledAt is the term, map version and value of Moves.imports at which a shard's slots needed no
+// more work. An import can begin after the last change of the map, if its migration was canceled.
+type settledAt struct{ term, version, imports uint64 }
 
 // begin reports whether a shard needs reconciling, and if so marks it as in progress.
 func (t *settledGroups) begin(group uint32, now settledAt) bool {
@@ -137,7 +140,7 @@ func (mvs *Moves) ReconcileSlots(m *slots.Map) {
 		if term == 0 || m.Groups[id] == nil {
 			continue
 		}
-		now := settledAt{term, m.Version}
+		now := settledAt{term, m.Version, mvs.imports.Load()}
 		if !t.begin(id, now) {
 			continue
 		}

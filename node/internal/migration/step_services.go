@@ -77,7 +77,10 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 	if err := mvs.takeLibraries(g, r.Libraries, r.Restored); err != nil {
 		return nil, err
 	}
-	if err := proposeAll(g, fsm.Take(r.Ticket, &set)); err != nil {
+	err = proposeAll(g, fsm.Take(r.Ticket, &set))
+	mvs.imports.Add(1)
+	mvs.n.Pace.Stir()
+	if err != nil {
 		return nil, err
 	}
 	for left := -1; ctx.Err() == nil; { // Delete the keys of an aborted attempt.
