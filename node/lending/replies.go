@@ -102,7 +102,8 @@ func (l *Coordinator) complete(in *inbox, u *fsm.Unit, from int) bool {
 	// file, or rely on the invalidations of client-side caching.
 	all := u.Ops[0].LocksAllKeys()
 	for i, lo := range in.loans {
-		if (all || slices.Contains(shards, lo.Group)) && !l.await(in, &in.loans[i]) {
+		hasReplies := slices.Contains(shards, lo.Group)
+		if (all || hasReplies) && !l.await(in, &in.loans[i], u, hasReplies) {
 			return false
 		}
 	}
@@ -112,16 +113,23 @@ func (l *Coordinator) complete(in *inbox, u *fsm.Unit, from int) bool {
 	return true
 }
 
-// longestWriteBack limits the wait for a participant that still has its lock.
+// longestWriteBack limits the wait for a participant that still has its lock, unless a transfer
+// advances. It then limits the wait for the participant's replies.
 const longestWriteBack = time.Minute
+
+// lockCheckInterval is the time between two checks of a participant's lock.
+const lockCheckInterval = retryLimit / 2
 
 // await waits for the completion of the participant that granted the lock lo, and reports whether
 // it has arrived. It checks periodically whether the lock still exists. If it does not, or the
-// check fails, the replies may be lost, and it gives up after one more period.
-func (l *Coordinator) await(in *inbox, lo *fsm.Loan) bool {
-	began, pending := time.Now(), true
-	for !in.gaveUp && !slices.Contains(in.heard, lo.Group) {
-		ctx, cancel := l.n.Mux().TransferContext(context.Background(), "", retryLimit/2)
+// check fails, the completion may be lost. It then waits only as long as completionContext allows,
+// and only while the client of u is connected, so that it does not delay a shutdown.
+func (l *Coordinator) await(in *inbox, lo *fsm.Loan, u *fsm.Unit, hasReplies bool) bool {
+	ctx, cancel := l.n.Mux().TransferContext(context.Background(), "", longestWriteBack)
+	defer func() { cancel() }()
+	checks := time.NewTicker(lockCheckInterval)
+	defer checks.Stop()
+	for locked := true; !in.gaveUp && !slices.Contains(in.heard, lo.Group); {
 		select {
 		case c := <-in.arrivals:
 			if in.heard = append(in.heard, c.shard); in.delegation != nil {
@@ -130,11 +138,30 @@ func (l *Coordinator) await(in *inbox, lo *fsm.Loan) bool {
 		case <-l.n.Stopping():
 			in.gaveUp = true
 		case <-ctx.Done():
-			if in.gaveUp = !pending || time.Since(began) > longestWriteBack; !in.gaveUp {
-				pending, _ = l.isOpen(lo.Group, in.tx.ID, lo.Number)
+			in.gaveUp = len(in.arrivals) == 0
+		case <-checks.C:
+			if !locked {
+				if u.Abandoned != nil && u.Abandoned() {
+					return false
+				}
+				continue
+			}
+			if locked, _ = l.isOpen(lo.Group, in.tx.ID, lo.Number); !locked {
+				cancel()
+				ctx, cancel = l.completionContext(hasReplies)
 			}
 		}
-		cancel()
 	}
 	return slices.Contains(in.heard, lo.Group)
+}
+
+// completionContext limits the wait for a completion that should already be on its way. Replies may
+// be large, so any transfer between nodes extends the wait for them.
+func (l *Coordinator) completionContext(hasReplies bool) (context.Context, context.CancelFunc) {
+	if !hasReplies {
+		return context.WithTimeout(context.Background(), lockCheckInterval)
+	}
+	limit, cancelLimit := context.WithTimeout(context.Background(), longestWriteBack)
+	ctx, cancel := l.n.Mux().TransferContext(limit, "", lockCheckInterval)
+	return ctx, func() { cancel(); cancelLimit() }
 }
