@@ -169,11 +169,10 @@ func (a *assigning) noteAdded() {
 }
 
 // AwaitLead waits briefly until this node leads the slot's shard, if it is the preferred leader.
-// redis-cli aborts if a primary has no slots because of an election.
+// redis-cli aborts if a primary has no slots because of an election. After a restart, the shard
+// returns only minutes later, so the rest of a sequence does not wait once a command has timed out.
 func (s *Slots) AwaitLead(slot int) {
-	ctx, cancel := context.WithTimeout(context.Background(), core.RedirectWait)
-	defer cancel()
-	s.n.WaitUntil(ctx, func() bool {
+	leads := func() bool {
 		m := s.n.Map()
 		g := m.Serving(slot)
 		if g == nil || g.Leader == s.n.ID() {
@@ -181,7 +180,15 @@ func (s *Slots) AwaitLead(slot int) {
 		}
 		to := m.LeaderWanted(g)
 		return to == nil || to.ID != s.n.ID()
-	})
+	}
+	if missed := s.leadMissed.Load(); missed == nil || time.Since(*missed) > rowPause {
+		ctx, cancel := context.WithTimeout(context.Background(), core.RedirectWait)
+		defer cancel()
+		s.n.WaitUntil(ctx, leads)
+	}
+	if !leads() {
+		s.leadMissed.Store(new(time.Now()))
+	}
 }
 
 // assignAll processes batches until the queue is empty.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/datadir"
@@ -29,6 +30,8 @@ type Slots struct {
 
 	assigning assigning     // Queued assignments of single slots; see setslot.go.
 	released  releasedSlots // Slots that were unassigned through other nodes; see delslots.go.
+
+	leadMissed atomic.Pointer[time.Time] // When AwaitLead last ended without the leadership.
 }
 
 // The methods of other parts that Slots calls.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
@@ -49,6 +50,16 @@ func TestReshardFromInterimPrimary(t *testing.T) {
 		}
 		e2e.Text(t, target, "CLUSTER", "SETSLOT", slot, "NODE", targetID)
 		e2e.Text(t, source, "CLUSTER", "SETSLOT", slot, "NODE", targetID)
+
+		// redis-cli also moves slots that are already in the target's shard. Only the first of them
+		// may wait for the target to lead it.
+		began := time.Now()
+		for slot := range 20 {
+			e2e.Text(t, target, "CLUSTER", "SETSLOT", strconv.Itoa(shards[0].First+slot), "IMPORTING", sourceID)
+		}
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("20 slots took %v of simulated time", took)
+		}
 		// The test is meaningful only if the source has led the target's shard until now.
 		if got := e2e.Text(t, source, "GET", key); got != "v" {
 			t.Errorf("the key has the value %q", got)
