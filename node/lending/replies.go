@@ -51,6 +51,7 @@ func (l *Coordinator) deliverCompletion(id string, c completion) {
 // inbox collects the completions of one transaction.
 type inbox struct {
 	*prepared
+	units      []*fsm.Unit
 	delegation *fsm.Delegation // It may be nil.
 	arrivals   chan completion
 	heard      []uint32
@@ -61,7 +62,7 @@ type inbox struct {
 // values that have stayed with participants, and then waits for their replies. If those of a member
 // are lost, it discards the member's partial reply and sets its error to store.ErrUncertain.
 func (l *Coordinator) runDelegating(r *prepared, units []*fsm.Unit) ([]fsm.Outcome, error) {
-	in := inbox{prepared: r, delegation: fsm.Delegate(units, r.loans)}
+	in := inbox{prepared: r, units: units, delegation: fsm.Delegate(units, r.loans)}
 	if in.delegation == nil && !units[0].Ops[0].LocksAllKeys() {
 		return l.runUnits(r, units)
 	}
@@ -103,7 +104,7 @@ func (l *Coordinator) complete(in *inbox, u *fsm.Unit, from int) bool {
 	all := u.Ops[0].LocksAllKeys()
 	for i, lo := range in.loans {
 		hasReplies := slices.Contains(shards, lo.Group)
-		if (all || hasReplies) && !l.await(in, &in.loans[i], u, hasReplies) {
+		if (all || hasReplies) && !l.await(in, &in.loans[i], hasReplies) {
 			return false
 		}
 	}
@@ -122,14 +123,15 @@ const lockCheckInterval = retryLimit / 2
 
 // await waits for the completion of the participant that granted the lock lo, and reports whether
 // it has arrived. It checks periodically whether the lock still exists. If it does not, or the
-// check fails, the completion may be lost. It then waits only as long as completionContext allows,
-// and only while the client of u is connected, so that it does not delay a shutdown.
-func (l *Coordinator) await(in *inbox, lo *fsm.Loan, u *fsm.Unit, hasReplies bool) bool {
-	ctx, cancel := l.n.Mux().TransferContext(context.Background(), "", longestWriteBack)
+// check fails, the completion may be lost, and it waits only as long as completionContext allows.
+// A wait that is late for either reason also ends once all clients have left, so that it does not
+// delay a shutdown. If it gives up, it does so for all members of the batch.
+func (l *Coordinator) await(in *inbox, lo *fsm.Loan, hasReplies bool) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), longestWriteBack)
 	defer func() { cancel() }()
 	checks := time.NewTicker(lockCheckInterval)
 	defer checks.Stop()
-	for locked := true; !in.gaveUp && !slices.Contains(in.heard, lo.Group); {
+	for locked, late := true, false; !in.gaveUp && !slices.Contains(in.heard, lo.Group); {
 		select {
 		case c := <-in.arrivals:
 			if in.heard = append(in.heard, c.shard); in.delegation != nil {
@@ -138,21 +140,30 @@ func (l *Coordinator) await(in *inbox, lo *fsm.Loan, u *fsm.Unit, hasReplies boo
 		case <-l.n.Stopping():
 			in.gaveUp = true
 		case <-ctx.Done():
-			in.gaveUp = len(in.arrivals) == 0
+			if late {
+				in.gaveUp = len(in.arrivals) == 0
+				continue
+			}
+			cancel()
+			ctx, cancel = l.n.Mux().TransferContext(context.Background(), "", lockCheckInterval)
+			late = true
 		case <-checks.C:
-			if !locked {
-				if u.Abandoned != nil && u.Abandoned() {
-					return false
-				}
+			if in.gaveUp = late && in.abandoned(); in.gaveUp || !locked {
 				continue
 			}
 			if locked, _ = l.isOpen(lo.Group, in.tx.ID, lo.Number); !locked {
 				cancel()
 				ctx, cancel = l.completionContext(hasReplies)
+				late = true
 			}
 		}
 	}
 	return slices.Contains(in.heard, lo.Group)
+}
+
+// abandoned reports whether the clients of all members have disconnected.
+func (in *inbox) abandoned() bool {
+	return !slices.ContainsFunc(in.units, func(u *fsm.Unit) bool { return u.Abandoned == nil || !u.Abandoned() })
 }
 
 // completionContext limits the wait for a completion that should already be on its way. Replies may

@@ -7,19 +7,22 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/resp"
 )
 
-// TestLostCompletion waits for a participant that has applied its write-back, and whose report is
-// lost. Large messages between the nodes must not prolong the wait without limit.
+// TestLostCompletion lets the members of a batch wait for a participant that has applied its
+// write-back, and whose report is lost. Large messages between the nodes must not prolong the wait
+// without limit, and the members must not wait one after the other.
 func TestLostCompletion(t *testing.T) {
+	const members = 10
 	for name, c := range map[string]struct {
-		hasReplies, abandoned bool
-		limit                 time.Duration
+		hasReplies bool
+		left       int // How many clients have disconnected.
+		want       time.Duration
 	}{
-		"without replies":     {limit: retryLimit},
-		"with replies":        {hasReplies: true, limit: retryLimit + longestWriteBack},
-		"the client has left": {hasReplies: true, abandoned: true, limit: retryLimit},
+		"without replies":       {want: 2 * lockCheckInterval},
+		"with replies":          {hasReplies: true, want: lockCheckInterval + longestWriteBack},
+		"one client is waiting": {hasReplies: true, left: members - 1, want: lockCheckInterval + longestWriteBack},
+		"all clients have left": {hasReplies: true, left: members, want: 2 * lockCheckInterval},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -28,17 +31,17 @@ func TestLostCompletion(t *testing.T) {
 				n := cluster.node(0)
 				defer sendLargeMessages(t, cluster.node(1), n)()
 				in := &inbox{prepared: &prepared{}}
-				u := &fsm.Unit{Reply: &resp.Writer{}, Abandoned: func() bool { return c.abandoned }}
+				for i := range members {
+					in.units = append(in.units, &fsm.Unit{Abandoned: func() bool { return i < c.left }})
+				}
 				began := time.Now()
-				if n.l.await(in, &fsm.Loan{Group: 1}, u, c.hasReplies) {
-					t.Error("the lost report counts as received")
+				for range members {
+					if n.l.await(in, &fsm.Loan{Group: 1}, c.hasReplies) {
+						t.Error("the lost report counts as received")
+					}
 				}
-				took := time.Since(began)
-				if took > c.limit+time.Second {
-					t.Errorf("the wait took %v, want at most %v", took, c.limit)
-				}
-				if c.hasReplies && !c.abandoned && took < longestWriteBack {
-					t.Errorf("the wait took only %v, although the messages could have been the replies", took)
+				if took := time.Since(began); (took - c.want).Abs() > time.Second {
+					t.Errorf("the waits took %v, want %v", took, c.want)
 				}
 			})
 		})
