@@ -70,20 +70,28 @@ func (m *slotMarks) forgetAll() {
 // node that no longer owns it. Marks of unassigned slots are kept, as in Redis. So is the MIGRATING
 // mark of an interim primary, which MigrateSlot and handedOver need.
 func (cc *ClusterCommands) forgetMoved(m *slots.Map) {
-	self, local, marks := cc.a.Node.ID(), cc.a.Node.Groups(), &cc.a.marks
-	marks.mu.Lock()
-	defer marks.mu.Unlock()
-	maps.DeleteFunc(marks.migrating, func(slot int, _ string) bool {
+	self, local := cc.a.Node.ID(), cc.a.Node.Groups()
+	left := func(slot int) bool {
 		g := m.Serving(slot)
 		if g == nil || g.Preferred == self || g.Leader == self {
 			return false
 		}
 		return local[g.ID] == nil || local[g.ID].Serving() == 0 // The map lags behind an election.
-	})
-	maps.DeleteFunc(marks.importing, func(slot int, _ string) bool {
+	}
+	arrived := func(slot int) bool {
 		g := m.Serving(slot)
 		return g != nil && g.Preferred == self
-	})
+	}
+	cc.a.marks.forget(left, arrived)
+}
+
+// forget deletes the MIGRATING marks of slots that have left, and the IMPORTING marks of those that
+// have arrived.
+func (m *slotMarks) forget(left, arrived func(slot int) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.migrating, func(slot int, _ string) bool { return left(slot) })
+	maps.DeleteFunc(m.importing, func(slot int, _ string) bool { return arrived(slot) })
 }
 
 func (m *slotMarks) migratingTo(slot int) string {

@@ -48,17 +48,17 @@ func TestReshardFromInterimPrimary(t *testing.T) {
 		if keys := e2e.Reply(t, source, "CLUSTER", "GETKEYSINSLOT", slot, "10").Strings(); len(keys) > 0 {
 			t.Errorf("the source still lists %q", keys)
 		}
+		began := time.Now()
 		e2e.Text(t, target, "CLUSTER", "SETSLOT", slot, "NODE", targetID)
 		e2e.Text(t, source, "CLUSTER", "SETSLOT", slot, "NODE", targetID)
 
-		// redis-cli also moves slots that are already in the target's shard. Only the first of them
-		// may wait for the target to lead it.
-		began := time.Now()
+		// redis-cli also moves slots that are already in the target's shard. Only the first such
+		// command waits for the target to lead it, as it would after a short election.
 		for slot := range 20 {
 			e2e.Text(t, target, "CLUSTER", "SETSLOT", strconv.Itoa(shards[0].First+slot), "IMPORTING", sourceID)
 		}
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("20 slots took %v of simulated time", took)
+		if took := time.Since(began); took < time.Second || took > 5*time.Second {
+			t.Errorf("the commands took %v of simulated time, want one wait", took)
 		}
 		// The test is meaningful only if the source has led the target's shard until now.
 		if got := e2e.Text(t, source, "GET", key); got != "v" {
