@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -71,24 +73,40 @@ func TestNoLoopAcrossShards(t *testing.T) {
 		c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 1})
 		e2e.Must(t, c.Divide(t.Context(), 4))
 		for _, key := range []string{"a", "b"} { // one of the two is in the coordinating shard
-			reader, writer := e2e.DialNode(t, c, 0), e2e.DialNode(t, c, 0)
-			e2e.Do(t, reader, "HELLO", "3")
-			e2e.Do(t, reader, "CLIENT", "TRACKING", "ON", "NOLOOP")
-			e2e.Do(t, reader, "GET", key)
-			reader.Send("DEL", "a", "b")
-			e2e.Must(t, reader.Flush())
-			var received string
-			receiveUntil := func(text string) {
-				for !strings.Contains(received, text) {
-					r, err := reader.Receive()
-					e2e.Must(t, err)
-					received += string(r.Raw)
-				}
-			}
-			receiveUntil(":0\r\n")
-			e2e.Do(t, writer, "SET", key, "1")
-			receiveUntil("invalidate\r\n*1\r\n$1\r\n" + key)
-			e2e.Do(t, writer, "DEL", key)
+			// The last slot migration may still invalidate all keys, which proves nothing.
+			e2e.Eventually(t, "the key alone is invalidated", func() error { return invalidatesAfterDel(t, c, key) })
 		}
 	})
+}
+
+// invalidatesAfterDel tracks a missing key with NOLOOP, deletes it across shards, and waits for its
+// invalidation after another client's write. It returns an error if all keys are invalidated first.
+func invalidatesAfterDel(t *testing.T, c *harness.Cluster, key string) error {
+	const allKeys = "invalidate\r\n_\r\n"
+	reader, writer := e2e.DialNode(t, c, 0), e2e.DialNode(t, c, 0)
+	e2e.Do(t, reader, "HELLO", "3")
+	e2e.Do(t, reader, "CLIENT", "TRACKING", "ON", "NOLOOP")
+	var received string
+	receiveUntil := func(texts ...string) {
+		for !slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(received, text) }) {
+			r, err := reader.Receive()
+			if err != nil {
+				t.Fatalf("waiting for %q after %q: %v", texts, received, err)
+			}
+			received += string(r.Raw)
+		}
+	}
+	reader.Send("GET", key)
+	e2e.Must(t, reader.Flush())
+	receiveUntil("_\r\n")
+	reader.Send("DEL", "a", "b")
+	e2e.Must(t, reader.Flush())
+	receiveUntil(":0\r\n")
+	e2e.Do(t, writer, "SET", key, "1")
+	receiveUntil("invalidate\r\n*1\r\n$1\r\n"+key, allKeys)
+	e2e.Do(t, writer, "DEL", key)
+	if strings.Contains(received, allKeys) {
+		return errors.New("all keys were invalidated")
+	}
+	return nil
 }
