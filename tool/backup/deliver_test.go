@@ -31,6 +31,8 @@ type fakeServer struct {
 	size  string // The reply to DBSIZE.
 	stats string // The reply to CLUSTER SLOT-STATS.
 
+	lostInfos int // How many INFO commands close the connection instead of replying.
+
 	addr string
 	mu   sync.Mutex
 	has  map[string][]byte // payloads
@@ -147,6 +149,10 @@ func (f *fakeServer) answer(args []string, slot *int) (reply string, hangUp bool
 		b := f.file(*slot)
 		return fmt.Sprintf("$%d\r\n%s", len(b), b), false
 	case "INFO":
+		if f.lostInfos > 0 {
+			f.lostInfos--
+			return "", true
+		}
 		text := "# Keyspace\r\ndb0:keys=102,expires=0,avg_ttl=0\r\n" + f.info
 		return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text), false
 	case "FLUSHALL", "FUNCTION":

@@ -46,7 +46,8 @@ func (t *topology) await(ctx context.Context) error {
 	for since := time.Now(); ; {
 		err := t.refresh(ctx)
 		// A server that answers will be ready soon; one that doesn't may be mistyped.
-		if err == nil || !isRefusal(err) || !isPassing(err) || !again(ctx, since, patience) {
+		answered := isRefusal(err) || t.members != nil // findPrimary follows a first answer.
+		if err == nil || !answered || !isPassing(err) || !again(ctx, since, patience) {
 			return err
 		}
 		t.waits(since, err)

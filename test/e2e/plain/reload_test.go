@@ -1,6 +1,8 @@
 package plain
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -77,7 +79,12 @@ func TestRestoreFindsPrimary(t *testing.T) {
 		replica, _ := e2e.StartNode(t)
 		e2e.AwaitText(t, primary, "SET", "k", "saved")
 		e2e.AwaitText(t, replica, "PING")
+		idle := e2e.Dial(t, replica, e2e.Timeout)
+		e2e.Do(t, idle, "PING")
 		e2e.ReplicaOf(t, replica, primary)
+		if _, err := idle.Receive(); !errors.Is(err, io.EOF) {
+			t.Fatalf("got %v, want the demoted node to close its connections", err)
+		}
 		e2e.Eventually(t, "the replica joins", e2e.ReplicationFieldIs(replica, "master_link_status", e2e.Contains("up")))
 		backup := filepath.Join(t.TempDir(), "backup")
 		e2e.MustRun(t, []string{"backup", "--from", primary, "--to", backup})
