@@ -80,6 +80,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 					m.warmOps(u.Ops[i:])
 				}
 				from := len(u.Reply.Buf)
+				u.BeginReply(i)
 				m.runOp(&u.Ops[i], u.Reply, u.waiterOf(i), seed, last)
 				if u.Reply.Overflows(from) {
 					u.Reply.Refuse(from, u.Ops[i].noReply())

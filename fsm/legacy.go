@@ -19,6 +19,20 @@ import (
 // ReadsResults reports whether the node that has forwarded the batch understands AppendResults.
 func (u *Unit) ReadsResults() bool { return u.readsResults }
 
+// inferExtents finds the beginning of each reply by parsing those in buf, which begin at from. Their
+// producer has not recorded that: it is a node of release 0.8.0 or earlier, or an implementation of
+// transport.Group that was written for such a release.
+func inferExtents(ops []Op, buf []byte, from int) {
+	for i := range ops {
+		// A connection command can have several replies.
+		if ops[i].replyAt = from; ops[i].Raw != nil && bytes.HasPrefix(buf[from:], ops[i].Raw) {
+			from += len(ops[i].Raw)
+		} else {
+			from += resp.Len(buf[from:])
+		}
+	}
+}
+
 // inferResults derives the results from the replies of an earlier release.
 func (u *Unit) inferResults(replies []byte) {
 	r := wire.Reader{Rest: replies}
@@ -70,9 +84,10 @@ func (u *Unit) EscapeReplies() {
 		return
 	}
 	var w resp.Writer
-	for i, reply := range resp.Split(u.Reply.Buf) {
+	for i, reply := range u.Replies(0) {
 		mark := len(w.Buf)
-		if w.Raw(reply); i < len(u.Ops) && u.Ops[i].Result.Wants == nil {
+		u.Ops[i].replyAt = mark
+		if w.Raw(reply); u.Ops[i].Result.Wants == nil {
 			distinguish(&w, mark)
 		}
 	}
@@ -206,6 +221,7 @@ func (u *Unit) EndsAfter(i int, later [][]byte) bool {
 			failed++
 		}
 	}
-	u.Ran, u.Reply.Errors = i+1, max(u.Reply.Errors-failed, 0)
+	u.EndAt(i + 1)
+	u.Reply.Errors = max(u.Reply.Errors-failed, 0)
 	return true
 }

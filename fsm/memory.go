@@ -181,8 +181,6 @@ func (m *Machine) Refused(u *Unit) bool {
 			return false
 		}
 	}
-	for range u.Ops {
-		u.Reply.Error(errOOM)
-	}
+	u.Fail(u.Ops, errOOM)
 	return len(u.Ops) > 0
 }

@@ -75,6 +75,7 @@ func (o Order) stopsAt(r Result) bool {
 // Skip gives ops the status Skipped, and writes their replies.
 func Skip(ops []Op, reply *resp.Writer) {
 	for i := range ops {
+		ops[i].replyAt = len(reply.Buf)
 		ops[i].Result = skip(&ops[i], reply)
 	}
 }
@@ -147,6 +148,6 @@ func (u *Unit) CanEndAfter(i int) bool {
 	if u.Waiter != nil && u.Waiter.Blocked() {
 		return false
 	}
-	wrote := func(op Op) bool { return op.Writes() && op.Result.Status != Skipped }
+	wrote := func(op Op) bool { return op.Writes() && op.Result.Status != Skipped && op.Result.Status != NotReached }
 	return u.ReadOnly || !slices.ContainsFunc(u.Attempted()[i+1:], wrote)
 }

@@ -28,13 +28,11 @@ func (m *Machine) Read(u *Unit, now int64, seed uint64) (good bool) { return m.r
 // messages are therefore held back, in u.held or in a, until the replies are known to count. Hits
 // and misses are likewise added to the statistics only at the end.
 //
-// The batch may end early, and u.Ran then tells the caller how many operations have run. That
-// happens if the replies have reached u.Room bytes, if an operation must be retried before the
-// later ones may run, or if the read of a large value is left unfinished in u.steps. The caller
-// completes that with Unit.Finish, without blocking writes for long (read_steps.go).
+// The batch ends early if the replies have reached u.Room bytes, if an operation must be retried
+// before the later ones may run, or if the read of a large value is left unfinished in u.steps. The
+// caller completes that with Unit.Finish, without blocking writes for long (read_steps.go).
 func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) {
-	if m.Transfer.Misrouted(u) {
-		u.Ran, u.Missing = 0, 0
+	if u.ClearResults(); m.Transfer.Misrouted(u) {
 		Skip(u.Ops, u.Reply)
 		return true
 	}
@@ -56,6 +54,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			u.Rewind(start)
 			for i := range u.Ops {
 				u.Ops[i].Result.Status = Panicked
+				u.BeginReply(i)
 				u.Reply.Error(errPoison)
 			}
 			m.Stats.Panics.Add(1)
@@ -68,13 +67,12 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	c.lagging, c.Unlogged = u.Stale && now == 0, true // An attempt that reaches a write is discarded.
 	holder := c.holder()
 	m.warmOps(u.Ops)
-	took, ran := m.startStopwatch(), 0
-	u.Ran, u.Missing = 0, 0
+	took, ran := m.startStopwatch(), len(u.Ops)
 	u.Reply.Most, u.Reply.Missing, u.Reply.From = u.Measure, 0, mark
 	for i := range u.Ops {
 		op, from, kept := &u.Ops[i], len(u.Reply.Buf), len(holder.kept)
 		hits, misses, needsLog := c.Hits, c.Misses, c.NeedsLog
-		c.later, c.wanted = nil, nil
+		c.later, c.wanted, op.replyAt = nil, nil, from
 		switch {
 		case op.Raw != nil:
 			u.Reply.Raw(op.Raw)
@@ -101,9 +99,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 		}
 		if u.steps != nil {
 			took.done(u.Ops[:i+1], i)
-			if u.steps.at = i; i+1 < len(u.Ops) {
-				ran = i + 1
-			}
+			u.steps.at, ran = i, i+1
 			break
 		}
 		refused := u.Reply.Overflows(from)
@@ -116,7 +112,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			return false
 		}
 		full := u.Room > 0 && (refused || len(u.Reply.Buf)-mark+u.Reply.Missing >= u.Room) && a == nil
-		if i+1 < len(u.Ops) && (full || u.Order.stopsAt(op.Result)) {
+		if full || u.Order.stopsAt(op.Result) {
 			ran = i + 1
 			break
 		}
@@ -137,7 +133,8 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 		m.Stats.Hits.Add(c.Hits)
 		m.Stats.Misses.Add(c.Misses)
 	}
-	u.Ran, u.Missing = ran, u.Reply.Missing
+	u.EndAt(ran)
+	u.NeedMemory(u.Reply.Missing)
 	return true
 }
 

@@ -94,7 +94,7 @@ func (u *Unit) Finish(rlock sync.Locker) {
 	if u.Reply.Overflows(mark) {
 		u.Reply.Refuse(mark, errNoReply)
 	}
-	u.Missing = u.Reply.Missing
+	u.NeedMemory(u.Reply.Missing - u.Missing) // The writer has counted those of Read too.
 	took.done(u.Ops[:s.at+1], s.at)
 }
 

@@ -47,15 +47,24 @@ const (
 	NeedsAllShards
 )
 
+// With these statuses, the operation has had no effect, and the batch's owner submits it again. They
+// are not sent between nodes, which send Unit.Ran and Unit.Missing instead.
+const (
+	// NotReached means that the batch has ended before the operation. It has no reply.
+	NotReached Status = iota + NeedsAllShards + 1
+	// NeedsMemory means that the size of its reply was only measured. That reply is unusable.
+	NeedsMemory
+)
+
 // Result is the outcome of an operation's last run. It has no meaning if the batch failed with an
-// error, or ended before the operation (see Unit.Ran).
+// error.
 type Result struct {
 	Status Status
 	Wants  *Wants // The keys or commands that it needs. Set only for NeedsKeys and NeedsAnswers.
 }
 
 // Retryable reports whether the operation should run again in this region.
-func (r Result) Retryable() bool { return r.Status > WrongRegion }
+func (r Result) Retryable() bool { return r.Status >= Skipped && r.Status <= NeedsAllShards }
 
 // FirstRetryable returns the index of the first operation that should run again, or -1.
 func (u *Unit) FirstRetryable() int {
@@ -70,14 +79,16 @@ func (u *Unit) FirstRetryable() int {
 // AppendResults encodes the results for another node or region:
 //
 //	uvarint count; for each: uvarint index, u8 status, and the Wants if the status has any
+//	if there are several operations: uvarint count; the uvarint length of each reply but the last
 //
-// It omits those with the status Answered.
+// It omits the statuses Answered and NeedsMemory. The replies must begin at the start of the buffer.
+// Release 0.8.0 sends no lengths, and ignores them.
 func (u *Unit) AppendResults(dst []byte) []byte {
 	var list []byte
-	count := uint64(0)
-	for i := range u.Attempted() {
-		r := u.Ops[i].Result
-		if r.Status == Answered {
+	count, ops := uint64(0), u.Attempted()
+	for i := range ops {
+		r := ops[i].Result
+		if r.Status == Answered || r.Status == NeedsMemory {
 			continue
 		}
 		count++
@@ -85,12 +96,18 @@ func (u *Unit) AppendResults(dst []byte) []byte {
 			list = r.Wants.append(list)
 		}
 	}
-	return append(binary.AppendUvarint(dst, count), list...)
+	if dst = append(binary.AppendUvarint(dst, count), list...); len(ops) > 1 {
+		dst = binary.AppendUvarint(dst, uint64(len(ops)-1))
+	}
+	for i, from := 1, 0; i < len(ops); i, from = i+1, ops[i].replyAt {
+		dst = binary.AppendUvarint(dst, uint64(ops[i].replyAt-from))
+	}
+	return dst
 }
 
 // TakeResults stores the output of AppendResults in the operations, and returns false if it is
 // malformed. The results refer to encoded. If that is empty, the answer is from an earlier release,
-// and they are derived from its replies.
+// and they are derived from its replies. The caller must append the replies to the buffer next.
 func (u *Unit) TakeResults(encoded, replies []byte) bool {
 	u.ClearResults()
 	if len(encoded) == 0 {
@@ -107,6 +124,26 @@ func (u *Unit) TakeResults(encoded, replies []byte) bool {
 			return false
 		}
 		u.Ops[i].Result, u.Ops[i].killed = result, result.Status == Killed
+	}
+	return !r.Bad && (len(r.Rest) == 0 || u.takeLengths(&r.Reader, len(replies)))
+}
+
+// takeLengths reads the lengths of replies that have size bytes in all.
+func (u *Unit) takeLengths(r *wire.Reader, size int) bool {
+	at, count := 0, r.Count()
+	if u.Reply != nil {
+		at = len(u.Reply.Buf)
+	}
+	if count >= len(u.Ops) {
+		return false
+	}
+	for i := range count {
+		n := r.Number()
+		if n > uint64(size) {
+			return false
+		}
+		at, size = at+int(n), size-int(n)
+		u.Ops[i+1].replyAt = at
 	}
 	return !r.Bad
 }

@@ -49,10 +49,15 @@ func TestResults(t *testing.T) {
 			t.Errorf("%q: status %d, want %d; replies %q", c.op.Args, got, c.want, replies)
 		}
 		encoded := sent.AppendResults(nil)
+		withoutLengths := len(encoded) - 2 // As release 0.8.0 sends them.
 		for n := range len(encoded) + 1 {
-			received := &Unit{Ops: make([]Op, 2)}
+			received := &Unit{Ops: make([]Op, 2), Reply: &resp.Writer{}}
 			ok := received.TakeResults(encoded[:n], replies)
-			if ok != (n == 0 || n == len(encoded)) || ok && string(received.AppendResults(nil)) != string(encoded) {
+			received.Reply.Raw(replies)
+			if ok && string(repliesOf(received, 0)[0]) != "+OK\r\n" {
+				t.Errorf("%q: %d of %d bytes yield the replies %q", c.op.Args, n, len(encoded), repliesOf(received, 0))
+			}
+			if ok != (n == 0 || n == withoutLengths || n == len(encoded)) || ok && string(received.AppendResults(nil)) != string(encoded) {
 				t.Errorf("%q: %d of %d bytes yield %v, %+v", c.op.Args, n, len(encoded), ok, received.Ops[1].Result)
 			}
 		}

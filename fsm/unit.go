@@ -88,11 +88,12 @@ type Unit struct {
 	Index uint64
 
 	// Room, if set, is the number of reply bytes after which Read leaves the remaining operations
-	// to another call. Ran is then the number of operations that have run. Zero means all.
+	// to another call. Ran is the number of operations that the last run has reached, or zero if
+	// those are all. See EndAt.
 	Room, Ran int
 
 	// Measure, if set, makes Read omit strings beyond this number of bytes. Missing is the number
-	// of omitted bytes. If any are missing, the replies are unusable.
+	// of omitted bytes. If any are missing, the replies are unusable. See NeedMemory.
 	Measure, Missing int
 
 	// InSteps promises that the caller calls Finish after Read, once it has released the lock.
@@ -102,6 +103,8 @@ type Unit struct {
 	call  *frame    // The frame of Machine.Read, kept for reuse.
 	held  attempt   // The events that Machine.Read holds back.
 	loads []Op      // See Loads.
+
+	indexes []int // For a part from Split, the index of each operation in the whole batch.
 
 	follows      bool // It is part of a Pipeline, and not the first.
 	flushed      bool // The target of Flushed in a Part.
@@ -169,6 +172,8 @@ type Op struct {
 
 	// Result is set by each run.
 	Result Result
+
+	replyAt int // The offset of its reply in the batch's buffer. See Unit.Replies.
 
 	// Transfer is set at the client's node if large values were copied between shards.
 	Transfer *LargeTransfer

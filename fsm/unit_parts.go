@@ -1,13 +1,16 @@
 package fsm
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // A batch (Unit) holds consecutive operations of one client. They may belong to different shards,
 // and some may need another attempt, for example because their slot has moved or a script has used
 // a key of another shard. The client must still get exactly one reply for each.
 //
-// This file splits batches and discards the replies of failed attempts. TestPartFields checks that
-// it accounts for each field of Unit.
+// This file splits batches and joins the answers of their parts (unit_answer.go). TestPartFields
+// checks that it accounts for each field of Unit.
 
 // Part returns a batch of the same client with its own replies. It uses ops without copying them.
 // Several parts may run concurrently.
@@ -31,89 +34,72 @@ func (u *Unit) Absorb(part *Unit) {
 	}
 }
 
+// Split returns a Part with copies of the operations at the given indexes, which must be ascending.
+// The part that has the last operation also gets the Waiter.
+func (u *Unit) Split(indexes []int) *Unit {
+	p := u.Part(make([]Op, len(indexes))...)
+	for j, i := range indexes {
+		if p.Ops[j] = u.Ops[i]; i == len(u.Ops)-1 {
+			p.Waiter = u.Waiter
+		}
+	}
+	p.indexes = indexes
+	p.ClearResults()
+	return p
+}
+
+// Join answers the batch with the answers of its parts, which are from Split and have each
+// operation once.
+//
+// A part may have ended early. The batch then ends before the first operation that was not reached,
+// and the later replies are dropped. If a later operation has written or blocked, that is not
+// possible, so those that were not reached get the status Skipped.
+func (u *Unit) Join(parts []*Unit) {
+	u.ClearResults()
+	replies := make([][]byte, len(u.Ops))
+	for _, p := range parts {
+		u.Absorb(p)
+		u.Reply.Errors += p.Reply.Errors
+		for j, reply := range p.Replies(0) {
+			replies[p.indexes[j]] = reply
+		}
+		for j, i := range p.indexes {
+			if u.Ops[i] = p.Ops[j]; i == len(u.Ops)-1 {
+				u.Waiter = p.Waiter
+			}
+		}
+	}
+	n := slices.IndexFunc(u.Ops, func(op Op) bool { return op.Result.Status == NotReached })
+	if n < 0 || !u.CanEndAfter(n) {
+		n = len(u.Ops)
+	}
+	for i, reply := range replies {
+		switch {
+		case i >= n:
+			u.uncount(i, reply)
+		case u.Ops[i].Result.Status == NotReached:
+			Skip(u.Ops[i:i+1], u.Reply)
+		default:
+			u.BeginReply(i)
+			u.Reply.Raw(reply)
+		}
+	}
+	u.EndAt(n)
+}
+
 // RunFirst passes the batch to run with only its first n operations. Callers use it if the rest
-// needs other handling, such as another shard or region. If any are left, it sets Ran to the number
-// that have run, so that the batch's owner submits the rest again. Waiter is withheld from run,
-// because it belongs to the last operation, which may block.
+// needs other handling, such as another shard or region. The rest gets the status NotReached. Waiter
+// is withheld from run, because it belongs to the last operation, which may block.
 func (u *Unit) RunFirst(n int, run func(*Unit) error) error {
-	if n == len(u.Ops) {
+	if u.ClearResults(); n == len(u.Ops) {
 		return run(u)
 	}
 	ops, waiter := u.Ops, u.Waiter
-	u.Ops, u.Waiter, u.Ran = ops[:n:n], nil, 0
+	u.Ops, u.Waiter = ops[:n:n], nil
 	err := run(u)
+	n = len(u.Attempted())
 	if u.Ops, u.Waiter = ops, waiter; err == nil {
-		u.Ran = cmp.Or(u.Ran, n)
+		u.EndAt(n)
 	}
 	return err
-}
-
-// Attempted returns the operations that the last run has reached.
-func (u *Unit) Attempted() []Op {
-	if u.Ran > 0 {
-		return u.Ops[:u.Ran]
-	}
-	return u.Ops
-}
-
-// Fail answers ops, which belong to the batch, with a final error. An operation whose reply was
-// fixed in advance (Op.Raw) gets that reply instead.
-func (u *Unit) Fail(ops []Op, text string) {
-	for i := range ops {
-		if ops[i].Result = (Result{}); ops[i].Raw != nil {
-			u.Reply.Raw(ops[i].Raw)
-		} else {
-			u.Reply.Error(text)
-		}
-	}
-}
-
-// ClearResults resets all results. Call it before an attempt, because some paths reply to an
-// operation without running it, and would leave its old result.
-func (u *Unit) ClearResults() {
-	for i := range u.Ops {
-		u.Ops[i].Result = Result{}
-	}
-}
-
-// ReplyMark is a position in the replies of a batch.
-type ReplyMark struct{ length, errors int }
-
-// Mark returns the position for a later Rewind.
-func (u *Unit) Mark() ReplyMark { return ReplyMark{len(u.Reply.Buf), u.Reply.Errors} }
-
-// Rewind withdraws the replies and results of an attempt that began at mark and had no effect.
-func (u *Unit) Rewind(mark ReplyMark) {
-	u.Reply.Rewind(mark.length, mark.errors)
-	u.Ran, u.Missing = 0, 0
-	u.ClearResults()
-}
-
-// MarkReported records that the reads of the last run have counted their hits and misses, and sent their
-// events. If their replies are dropped and they run again, they do neither. Scripts are exempt, because
-// another run may publish other messages.
-func (u *Unit) MarkReported() {
-	// A run that has omitted values (see Unit.Measure) has not reported anything.
-	if u.Missing == 0 {
-		markReported(u.Attempted())
-	}
-}
-
-func markReported(ops []Op) {
-	for i := range ops {
-		if op := &ops[i]; !op.Result.Retryable() && !op.Writes() && !op.ReadsByScript() {
-			op.reported = true
-			markReported(op.Tx)
-		}
-	}
-}
-
-// wasReported also examines a transaction's commands, because only their flags are forwarded.
-func (op *Op) wasReported() bool {
-	for i := range op.Tx {
-		if op.Tx[i].reported {
-			return true
-		}
-	}
-	return op.reported
 }

@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -190,7 +191,7 @@ func (t *forwarder) do(s *state, home stamp.Life, u *fsm.Unit) error {
 		// The keys are not watched in that region, or no longer. They may have changed, so the
 		// transaction is aborted.
 		u.Reply.NullArray()
-		u.Ran = min(1, len(u.Ops)-1) // Only the first operation has run. Zero stands for all.
+		u.EndAt(1)
 		return nil
 	case l == nil:
 		if l, err = t.connect(t.ctx, s, home); err != nil {
@@ -242,7 +243,8 @@ func (t *forwarder) send(s *state, l *link, u *fsm.Unit) error {
 	}
 	t.awaitOrDefer(marks, u)
 	u.Reply.Raw(replies)
-	u.Reply.Errors, u.Ran, u.Missing = u.Reply.Errors+failed, ran, 0
+	u.Reply.Errors += failed
+	u.EndAt(cmp.Or(ran, len(u.Ops)))
 	return nil
 }
 

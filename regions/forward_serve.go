@@ -1,7 +1,6 @@
 package regions
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -131,7 +130,7 @@ func (r *Regions) serveRun(s *transport.Session, g *inboundLink, request []byte)
 	}
 	var after marks
 	if err == nil {
-		for i := range cmp.Or(u.Ran, len(u.Ops)) {
+		for i := range u.Attempted() {
 			written.add(&u.Ops[i])
 		}
 		if after, err = written.marks(r.ctx, r.opt.Server); err != nil {

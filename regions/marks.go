@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/wire"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 )
@@ -57,29 +56,26 @@ func vectorsOf(server Server, keys []namedKey) (map[uint16]stamp.Vector, error) 
 	for _, k := range keys {
 		u.Ops = append(u.Ops, fsm.AskOfKey(k.db, k.key, vectorQuestion(hashslot.Of(k.key)).Append(nil)))
 	}
-	for groups := server.Groups(); len(u.Ops) > 0; u.Ops = u.Ops[u.Ran:] {
-		if u.Ran = 0; groups == nil {
+	newest := map[uint16]stamp.Vector{}
+	for groups := server.Groups(); len(u.Ops) > 0; u = u.Part(u.Ops[len(u.Attempted()):]...) {
+		if groups == nil {
 			return nil, store.ErrLoading
 		}
 		if err := groups.Do(u); err != nil {
 			return nil, err
 		}
-		if u.Ran == 0 {
-			u.Ran = len(u.Ops)
+		for _, reply := range u.Replies(0) {
+			text, err := contentOf(reply)
+			if err != nil {
+				return nil, err
+			}
+			a, err := pieces.ParseAnswer(text)
+			if err != nil || len(a.Copies) != 1 {
+				return nil, errors.Join(err, errOtherView)
+			}
+			c := a.Copies[0]
+			newest[c.Slot] = newest[c.Slot].Join(c.Vector)
 		}
-	}
-	newest := map[uint16]stamp.Vector{}
-	for rest := u.Reply.Buf; len(rest) > 0; rest = rest[resp.Len(rest):] {
-		text, err := contentOf(rest[:resp.Len(rest)])
-		if err != nil {
-			return nil, err
-		}
-		a, err := pieces.ParseAnswer(text)
-		if err != nil || len(a.Copies) != 1 {
-			return nil, errors.Join(err, errOtherView)
-		}
-		c := a.Copies[0]
-		newest[c.Slot] = newest[c.Slot].Join(c.Vector)
 	}
 	return newest, nil
 }

@@ -68,7 +68,7 @@ func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) er
 	switch arrived := ss.forwarder.awaitUntil(&need, until); {
 	case !arrived:
 		u.Reply.Error(errWritePending)
-		u.Ran = min(1, len(u.Ops)-1)
+		u.EndAt(1)
 		return nil
 	case len(u.Ops) > 1:
 		return u.RunFirst(1, run)

@@ -19,7 +19,7 @@ import (
 // each operation's keys (route.go).
 //
 // If the operations of a batch need different treatment, only the first ones run (RunFirst).
-// Unit.Ran tells the session how many were answered, and it submits the others again.
+// The session submits the others again.
 
 // Error replies for commands that cannot run.
 const (
@@ -144,7 +144,7 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 			return u.RunFirst(n, ss.Do)
 		}
 		u.Reply.Error(errSwap)
-		u.Ran = min(1, len(u.Ops)-1)
+		u.EndAt(1)
 		return nil
 	case ss.lacksLeases(s, u):
 		// Some region's release is too old for leases, and could not expire this one if it became
@@ -153,7 +153,7 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 			return u.RunFirst(n, ss.Do)
 		}
 		u.Reply.Error(errLeaseLevel)
-		u.Ran = min(1, len(u.Ops)-1)
+		u.EndAt(1)
 		return nil
 	case ss.opensPrimary(s, u):
 		// An unauthenticated client must not write through this region if the primary region
@@ -162,7 +162,7 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 			return u.RunFirst(n, ss.Do)
 		}
 		u.Reply.Error(errAnonymous)
-		u.Ran = min(1, len(u.Ops)-1)
+		u.EndAt(1)
 		return nil
 	case s.Merges && !u.ReadOnly:
 		r, n := ss.routeOfUnit(s, u)
@@ -235,17 +235,12 @@ func misdirected(u *fsm.Unit) (all bool) {
 // refuse replies with an error to the first operation of a batch, and to the following ones up to
 // the next read that can run locally.
 func refuse(u *fsm.Unit, why string) {
-	for i := range u.Ops {
-		switch op := &u.Ops[i]; {
-		case op.Raw != nil:
-			u.Reply.Raw(op.Raw)
-		case op.Cmd != nil && op.Cmd.Write == nil && !slices.Contains(scriptCacheReads, op.Cmd) && i > 0:
-			u.Ran = i
-			return
-		default:
-			u.Reply.Error(why)
-		}
+	n := 1
+	for n < len(u.Ops) && (u.Ops[n].Cmd == nil || u.Ops[n].Cmd.Write != nil || slices.Contains(scriptCacheReads, u.Ops[n].Cmd)) {
+		n++
 	}
+	u.Fail(u.Ops[:n], why)
+	u.EndAt(n)
 }
 
 // groups returns the local shards, or a stub if they have become unavailable since the session last

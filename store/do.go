@@ -68,19 +68,18 @@ func (g *Group) Do(u *fsm.Unit) error {
 // the rest. It skips all of a misrouted batch. The caller is inside the gate, so no further slot can
 // leave meanwhile.
 func (g *Group) doServed(u *fsm.Unit) error {
-	ops, waiter, served := u.Ops, u.Waiter, 0
+	served := 0
 	g.View(func(m *fsm.Machine) { served = m.Transfer.ServedSteps(u) })
-	if served == len(ops) {
+	if served == len(u.Ops) {
 		return g.doAll(u)
 	}
 	if served > 0 {
-		u.Ops, u.Waiter = ops[:served], nil
-		err := g.doAll(u)
-		if u.Ops, u.Waiter = ops, waiter; err != nil || u.Ran > 0 {
+		if err := u.RunFirst(served, g.doAll); err != nil || len(u.Attempted()) < served {
 			return err
 		}
 	}
-	fsm.Skip(ops[served:], u.Reply)
+	fsm.Skip(u.Ops[served:], u.Reply)
+	u.EndAt(len(u.Ops))
 	return nil
 }
 

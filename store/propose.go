@@ -43,7 +43,8 @@ func (q *request) answer(err error) {
 	switch {
 	case err == nil || q.from == 0:
 	case q.delayed && q.unit.Client != 0 && !errors.Is(err, ErrUncertain):
-		q.unit.Ran, q.unit.Index, err = q.from, q.index, nil
+		q.unit.EndAt(q.from)
+		q.unit.Index, err = q.index, nil
 	default:
 		err = ErrUncertain
 	}
@@ -52,9 +53,8 @@ func (q *request) answer(err error) {
 
 // propose queues a batch and waits for its answer.
 func (g *Group) propose(u *fsm.Unit) error {
-	u.Ran, u.Missing = 0, 0 // An earlier attempt may have run a part of it as a read.
 	u.DropKilled()
-	u.ClearResults()
+	u.ClearResults() // An earlier attempt may have run a part of it as a read.
 	size, err := g.mayQueue(u)
 	if err != nil {
 		return err

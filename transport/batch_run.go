@@ -142,7 +142,7 @@ func (s *Session) runUnit() {
 	mark := len(s.out.Buf)
 	b.budget, s.out.Errors = retry.Budget{}, 0
 	s.report.nestedError = s.report.nestedError[:0]
-	b.unit.Room, b.unit.Ran, b.unit.Index = largeData(), 0, 0
+	b.unit.Room, b.unit.Index = largeData(), 0
 	s.out.large.claimRoom(b, &s.out.Writer)
 	start := time.Now()
 	s.used = start
@@ -163,11 +163,10 @@ func (s *Session) runUnit() {
 	took := time.Since(start)
 	// A command that waits is reported when its wait is over, as in Redis.
 	waits := b.unit.Waiter != nil && err == nil && b.unit.Waiter.Blocked()
-	ops := b.unit.Ops
-	ran := len(ops)
-	if b.unit.Ran > 0 && err == nil {
-		ran = b.unit.Ran
+	if err != nil {
+		b.unit.ClearResults()
 	}
+	ops, ran := b.unit.Ops, len(b.unit.Attempted())
 	b.unit.Ops = ops[:ran]
 	if answered := s.srv.opts.Answered; answered != nil && err == nil && !s.auth.operator {
 		answered(b.unit.Ops, took)
@@ -178,9 +177,9 @@ func (s *Session) runUnit() {
 		b.unit.Ops = ops[:len(ops)-1]
 	}
 	if err == nil {
-		s.verifyReplies(b.unit.Ops, mark)
+		s.verifyReplies(&b.unit, mark)
 		s.reportUnit()
-		s.reportSizes(s.out.Buf[mark:])
+		s.reportSizes(mark)
 	}
 	if err == nil && b.unit.Index > 0 {
 		s.noteWrite(b.group, b.unit.Index)
@@ -189,7 +188,7 @@ func (s *Session) runUnit() {
 		s.out.Buf = s.out.Buf[:mark]
 		s.answerAll(err, took)
 	} else if s.out.Errors > 0 && !s.out.Discard {
-		s.report.countErrors(b.unit.Ops, s.out.Buf[mark:], took)
+		s.report.countErrors(&b.unit, mark, took)
 	} else {
 		s.report.observeRuns(b.unit.Ops, took)
 	}

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bytes"
-	"cmp"
 	"strconv"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/store"
 )
 
 // MIGRATE moves keys to another server: it reads them here, writes them there
@@ -249,16 +249,11 @@ func (m *migration) existing(keys [][]byte) (there [][]byte, problem string) {
 	for i, k := range keys {
 		ops[i] = m.op("EXISTS", k)
 	}
-	reply, problem := m.do(ops...)
-	for _, k := range keys {
-		if problem != "" {
-			return nil, problem
+	replies, problem := m.do(ops...)
+	for i, reply := range replies {
+		if string(reply) == ":1\r\n" {
+			there = append(there, keys[i])
 		}
-		n := resp.Len(reply)
-		if string(reply[:n]) == ":1\r\n" {
-			there = append(there, k)
-		}
-		reply = reply[n:]
 	}
 	return there, problem
 }
@@ -314,26 +309,26 @@ func (m *migration) attempt(keys [][]byte) (n int, done bool, problem string) {
 		return n, true, problem
 	}
 	// What the target has is deleted here whatever happened to the others.
-	reply, failed := m.do(fsm.Op{Tx: []fsm.Op{m.op("DEL", taken...)}, Slot: m.slot, Watch: &watch})
+	replies, failed := m.do(fsm.Op{Tx: []fsm.Op{m.op("DEL", taken...)}, Slot: m.slot, Watch: &watch})
 	switch {
 	case failed != "":
 		return n, false, failed
-	case bytes.HasPrefix(reply, []byte("*1\r\n:")):
+	case bytes.HasPrefix(replies[0], []byte("*1\r\n:")):
 		return n, true, problem
-	case bytes.HasPrefix(reply, []byte("*1\r\n-")):
-		return n, false, string(bytes.TrimSuffix(reply[5:], []byte("\r\n")))
+	case bytes.HasPrefix(replies[0], []byte("*1\r\n-")):
+		return n, false, string(bytes.TrimSuffix(replies[0][5:], []byte("\r\n")))
 	}
 	return n, false, problem
 }
 
 // read returns the RESTORE of a key's value as it is now; nil if it is gone.
 func (m *migration) read(key []byte) (restore [][]byte, problem string) {
-	reply, problem := m.do(m.op("DUMP", key), m.op("PTTL", key))
-	if problem != "" || bytes.HasPrefix(reply, []byte("$-1")) {
+	replies, problem := m.do(m.op("DUMP", key), m.op("PTTL", key))
+	if problem != "" || bytes.HasPrefix(replies[0], []byte("$-1")) {
 		return nil, problem
 	}
-	n := resp.Len(reply)
-	ttl, err := strconv.ParseInt(string(bytes.TrimSpace(reply[n+1:])), 10, 64)
+	dump := replies[0]
+	ttl, err := strconv.ParseInt(string(bytes.TrimSpace(replies[1][1:])), 10, 64)
 	switch {
 	case err != nil || ttl == -2:
 		return nil, ""
@@ -346,7 +341,7 @@ func (m *migration) read(key []byte) (restore [][]byte, problem string) {
 	if m.slot >= 0 {
 		name = "RESTORE-ASKING" // the target may still import the slot
 	}
-	restore = [][]byte{[]byte(name), key, strconv.AppendInt(nil, ttl, 10), reply[resp.HeadLen(reply) : n-2]}
+	restore = [][]byte{[]byte(name), key, strconv.AppendInt(nil, ttl, 10), dump[resp.HeadLen(dump) : len(dump)-2]}
 	if m.o.replace || m.sent[string(key)] {
 		restore = append(restore, []byte("REPLACE"))
 	}
@@ -361,10 +356,9 @@ func (m *migration) op(name string, keys ...[]byte) fsm.Op {
 }
 
 // do runs steps and returns their replies in RESP2, or the error.
-func (m *migration) do(ops ...fsm.Op) (reply []byte, problem string) {
-	w := resp.Writer{Proto: 2}
-	for len(ops) > 0 { // a group may run only the first ones
-		from, u := len(w.Buf), m.s.newUnit(&w, ops...)
+func (m *migration) do(ops ...fsm.Op) (replies [][]byte, problem string) {
+	for len(replies) < len(ops) { // a group may run only the first ones
+		u := m.s.newUnit(&resp.Writer{Proto: 2}, ops[len(replies):]...)
 		u.Nearby = false // It deletes what it has read.
 		if err := m.group.Do(&u); err != nil {
 			return nil, m.problem(err)
@@ -372,14 +366,16 @@ func (m *migration) do(ops ...fsm.Op) (reply []byte, problem string) {
 		if u.Index > 0 {
 			m.s.noteWrite(m.group, u.Index)
 		}
-		for rest := w.Buf[from:]; resp.Len(rest) > 0; rest = rest[resp.Len(rest):] {
-			if rest[0] == '-' {
-				return nil, string(rest[1 : resp.HeadLen(rest)-2])
+		for _, reply := range u.Replies(0) {
+			if len(reply) == 0 {
+				return nil, m.problem(store.ErrUncertain)
+			}
+			if replies = append(replies, reply); reply[0] == '-' {
+				return nil, string(reply[1 : len(reply)-2])
 			}
 		}
-		ops = ops[cmp.Or(u.Ran, len(ops)):]
 	}
-	return w.Buf, ""
+	return replies, ""
 }
 
 func (m *migration) problem(err error) string {

@@ -6,9 +6,7 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// This file finds the commands that COMMANDLOG lists for their large requests or replies. Data
-// commands run in batches whose replies share one buffer, so the size of each reply is found by
-// parsing that buffer.
+// This file finds the commands that COMMANDLOG lists for their large requests or replies.
 
 // LargeCommand is a command whose request or reply was large.
 type LargeCommand struct {
@@ -37,37 +35,38 @@ func sizeOf(args [][]byte) (n int64) {
 	return n
 }
 
-// reportSizes reports the batch's large commands. It parses the replies only if the batch as a
-// whole reaches a limit.
-func (s *Session) reportSizes(replies []byte) {
-	o := s.srv.opts.Sizes
+// reportSizes reports the large commands of the batch, whose replies begin at mark.
+func (s *Session) reportSizes(mark int) {
+	o, u, size := s.srv.opts.Sizes, &s.batch.unit, len(s.out.Buf)-mark
 	if o == nil {
 		return
 	}
 	if n := len(s.out.attached.value); n > 0 {
-		op := &s.batch.unit.Ops[0]
-		s.reportSize(s.srv.specs.of(op), op.Args, int64(len(replies)+n))
+		op := &u.Ops[0]
+		s.reportSize(s.srv.specs.of(op), op.Args, int64(size+n))
 		return
 	}
 	request, reply := o.Limits()
-	if int64(s.batch.bytes) < request && int64(len(replies)) < reply {
+	if int64(s.batch.bytes) < request && int64(size) < reply {
 		return
 	}
-	s.reportLarge(s.batch.unit.Ops, replies)
+	for i, reply := range u.Replies(mark) {
+		s.reportLarge(&u.Ops[i], reply)
+	}
 }
 
-// reportLarge reports the large commands among ops, given their concatenated replies. The commands
-// of a transaction count individually.
-func (s *Session) reportLarge(ops []fsm.Op, replies []byte) {
-	for i := range ops {
-		op, n := &ops[i], resp.Len(replies) // 0 if replies are off
-		one := replies[:n]
-		replies = replies[n:]
-		switch {
-		case op.Tx != nil && n > 0 && one[0] == '*':
-			s.reportLarge(op.Tx, one[resp.HeadLen(one):])
-		case op.Cmd != nil:
-			s.reportSize(s.srv.specs.of(op), op.Args, int64(n))
+// reportLarge reports an operation if it is large. Its reply is empty if replies are off. The
+// commands of a transaction count individually.
+func (s *Session) reportLarge(op *fsm.Op, reply []byte) {
+	switch {
+	case op.Cmd != nil:
+		s.reportSize(s.srv.specs.of(op), op.Args, int64(len(reply)))
+	case op.Tx != nil && len(reply) > 0 && reply[0] == '*':
+		rest := reply[resp.HeadLen(reply):]
+		for i := range op.Tx {
+			n := resp.Len(rest)
+			s.reportLarge(&op.Tx[i], rest[:n])
+			rest = rest[n:]
 		}
 	}
 }

@@ -29,7 +29,7 @@ type largeReplies struct {
 // asks for them to be measured. It does neither for a batch that cannot be repeated, or whose
 // replies are discarded.
 func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
-	b.unit.Measure, b.unit.Missing = 0, 0
+	b.unit.Measure = 0
 	switch {
 	case b.unit.Waiter != nil || b.logged || b.triedScripts || out.Discard:
 	case b.perOp <= largeData() || lr.charged > 0:
@@ -47,7 +47,7 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, buffer *replyBu
 	n := int64(len(out.Buf) - mark + u.Missing)
 	measured := u.Missing > 0
 	u.MarkReported()
-	u.Measure, u.Missing = 0, 0
+	u.Measure = 0
 	if measured { // The next run writes all replies again.
 		out.Buf, out.Errors = out.Buf[:mark], 0
 	}

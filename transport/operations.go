@@ -56,29 +56,26 @@ func (s *Session) refusalOf(op *fsm.Op, err error) string {
 
 // verifyReplies closes the connection unless the replies after mark are exactly one for each
 // operation. Otherwise the client would take later replies for those of other commands.
-func (s *Session) verifyReplies(ops []fsm.Op, mark int) {
-	for i := range ops {
-		if ops[i].Result.Status == fsm.Panicked {
+func (s *Session) verifyReplies(u *fsm.Unit, mark int) {
+	for i := range u.Ops {
+		if u.Ops[i].Result.Status == fsm.Panicked {
 			s.kill() // See panics.go.
 		}
 	}
 	// An attached value is the whole reply to a single GET, and is not in the buffer.
-	if !s.out.Discard && s.out.attached.value == nil && !s.killed.Load() && !repliesMatch(ops, s.out.Buf[mark:]) {
+	if !s.out.Discard && s.out.attached.value == nil && !s.killed.Load() && !repliesMatch(u, mark) {
 		s.srv.log.Error("closing client: its replies do not match its commands; please report this bug",
-			"client", s.addr, "commands", len(ops))
+			"client", s.addr, "commands", len(u.Ops))
 		s.kill()
 	}
 }
 
-func repliesMatch(ops []fsm.Op, replies []byte) bool {
-	for i := range ops {
-		n := len(ops[i].Raw) // A connection command can have several replies.
-		if n == 0 || !bytes.HasPrefix(replies, ops[i].Raw) {
-			if n = resp.Len(replies); n == 0 {
-				return false
-			}
+func repliesMatch(u *fsm.Unit, mark int) bool {
+	for i, reply := range u.Replies(mark) {
+		// A connection command (Op.Raw) can have several replies.
+		if len(reply) == 0 || resp.Len(reply) != len(reply) && !bytes.Equal(reply, u.Ops[i].Raw) {
+			return false
 		}
-		replies = replies[n:]
 	}
-	return len(replies) == 0
+	return len(u.Ops) > 0 || len(u.Reply.Buf) == mark
 }

@@ -61,11 +61,10 @@ func (s *Session) runMetered(mark int) error {
 			s.out.charge(policy)
 			return err
 		}
-		if u.MarkReported(); u.Ran > 0 { // The refusal may have ended the batch early.
+		if u.MarkReported(); len(u.Attempted()) < len(u.Ops) { // The refusal may have ended the batch early.
 			r.lastBatch = max(r.lastBatch, largeData())
 		}
 		s.out.Buf, s.out.Errors = append(make([]byte, 0, mark), s.out.Buf[:mark]...), 0
-		u.Ran, u.Missing = 0, 0
 		if policy = budget.Granted; !r.meter.Await(r.lastBatch, s.stopping) {
 			policy = budget.Final
 		}

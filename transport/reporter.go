@@ -59,23 +59,18 @@ func (r *reporter) observeTx(tx []fsm.Op, took time.Duration) {
 	}
 }
 
-// countErrors reports each command of a batch with its outcome, and counts the error codes. It
-// parses the replies, so it is called only if they contain an error.
-func (r *reporter) countErrors(ops []fsm.Op, replies []byte, took time.Duration) {
-	for i := range ops {
-		n := resp.Len(replies)
-		if n <= 0 {
-			return
-		}
-		one := replies[:n]
-		replies = replies[n:]
-		if ops[i].Raw != nil {
+// countErrors reports each command of a batch with its outcome, and counts the error codes. The
+// replies begin at mark. It is called only if they contain an error.
+func (r *reporter) countErrors(u *fsm.Unit, mark int, took time.Duration) {
+	for i, reply := range u.Replies(mark) {
+		op := &u.Ops[i]
+		if op.Raw != nil || len(reply) == 0 {
 			continue
 		}
-		if ops[i].Tx != nil && one[0] == '*' {
-			r.countNested(one, ops[i].Tx, took)
+		if op.Tx != nil && reply[0] == '*' {
+			r.countNested(reply, op.Tx, took)
 		}
-		r.observeReply(r.specs.of(&ops[i]), one, took)
+		r.observeReply(r.specs.of(op), reply, took)
 	}
 }
 

@@ -1,11 +1,9 @@
 package dispatch
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/resp"
 )
 
 // This file finishes a client's batch of commands (fsm.Unit) if a shard could not run some of them.
@@ -24,8 +22,8 @@ type Target struct {
 	// Shards returns a router that can retry one operation on any shard.
 	Shards func() Shards
 	// Resend, if set, makes one attempt to run the skipped operations from index i on together. It
-	// receives the replies from i on, and returns them with those of the attempt, or nil if it made none.
-	Resend func(i int, replies []byte) []byte
+	// receives the replies from i on, and replaces those of the attempt. It returns false if it made none.
+	Resend func(i int, replies [][]byte) bool
 	// Refusal returns the error reply for an operation whose attempt has failed.
 	Refusal func(*fsm.Op, error) string
 }
@@ -75,47 +73,29 @@ func (t *Target) pending(op fsm.Op) bool {
 const maxResends = 4
 
 // Complete retries the operations of u that have not run, and replaces their replies. The batch's
-// replies begin at mark. It reports whether it has ended the batch early, by lowering Unit.Ran.
+// replies begin at mark. It reports whether it has ended the batch early.
 func Complete(u *fsm.Unit, mark int, t Target) (cut bool) {
 	ops := u.Attempted()
 	first := slices.IndexFunc(ops, t.pending)
 	if first < 0 {
 		return false
 	}
-	rest, resends := Withdraw(u, mark, first), 0
+	replies, resends := u.Withdraw(mark, first), 0
 	for i := first; i < len(ops); i++ {
-		reply := rest[:resp.Len(rest)] // It is empty for a command that has blocked.
-		if rest = rest[len(reply):]; !t.pending(ops[i]) {
+		reply := replies[i-first] // It is empty for a command that has blocked.
+		if !t.pending(ops[i]) {
+			u.BeginReply(i)
 			u.Reply.Relay(reply)
 			continue
 		}
 		answered := Retry(u, i, reply, t)
 		if i+1 < len(ops) && u.CanEndAfter(i) {
-			u.Ran = i + 1
+			u.EndAt(i + 1)
 			return true
 		}
-		if t.Resend != nil && answered && resends < maxResends {
-			if replies := t.Resend(i+1, rest); replies != nil {
-				rest, resends = replies, resends+1
-			}
+		if t.Resend != nil && answered && resends < maxResends && t.Resend(i+1, replies[i+1-first:]) {
+			resends++
 		}
 	}
 	return false
-}
-
-// Withdraw removes and returns the replies from operation i on. Those of the batch begin at mark.
-func Withdraw(u *fsm.Unit, mark, i int) []byte {
-	w := u.Reply
-	for range i {
-		mark += resp.Len(w.Buf[mark:])
-	}
-	replies, errors := bytes.Clone(w.Buf[mark:]), w.Errors
-	for j, reply := range resp.Split(replies) {
-		// A reply that was known in advance (Op.Raw) was not added to the count of errors.
-		if reply[0] == '-' && i+j < len(u.Ops) && u.Ops[i+j].Raw == nil {
-			errors--
-		}
-	}
-	w.Buf, w.Errors = w.Buf[:mark], max(errors, 0)
-	return replies
 }

@@ -105,7 +105,7 @@ func (s *scripted) run(u *fsm.Unit, crosses bool) error {
 	for i := range u.Ops {
 		op, n := &u.Ops[i], numberOf(&u.Ops[i])
 		known := &s.ops[n]
-		if stopped[known.shard] {
+		if u.BeginReply(i); stopped[known.shard] {
 			fsm.Skip(u.Ops[i:i+1], u.Reply)
 			continue
 		}

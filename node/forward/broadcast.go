@@ -104,7 +104,6 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 		how = broadcastMode{run: (*allGroups).transaction, held: true}
 	}
 	e := &allGroups{s: s, u: u}
-	u.Missing = 0
 	if e.measure = u.Measure; how.held {
 		h, err := s.hold(u.Budget)
 		if err != nil {
@@ -135,7 +134,7 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 // answer gives the only operation of e.u its reply and its result.
 func (e *allGroups) answer(reply []byte, err error) {
 	u := e.u
-	u.Missing = 0
+	u.ClearResults()
 	switch {
 	case errors.Is(err, errSlotsMoving) && !errors.Is(err, store.ErrUncertain):
 		u.Fail(u.Ops, e.s.fw.opt.Refusal(store.ErrNoQuorum))
@@ -198,7 +197,7 @@ func (e *allGroups) take(part *fsm.Unit, err error) ([]byte, error) {
 	e.u.Absorb(part)
 	switch status := part.Ops[0].Result.Status; {
 	case part.Missing > 0:
-		e.u.Missing += len(part.Reply.Buf)
+		e.u.NeedMemory(len(part.Reply.Buf))
 		return nil, errMeasured
 	case len(part.Reply.Buf) == 0:
 		return nil, store.ErrUncertain

@@ -41,26 +41,26 @@ func divideCommand(m *slots.Map, op *fsm.Op) (parts []fsm.Op, owners []int) {
 // runDivided runs a batch that consists of one divisible command.
 func (s *Shards) runDivided(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	parts, owners := divideCommand(s.fw.n.Map(), &u.Ops[0])
-	replies := u.Reply.Derive()
-	for rest := parts; len(rest) > 0; {
-		batch := u.Part(rest...)
-		batch.Reply = replies
-		mark := len(replies.Buf)
+	var replies [][]byte
+	for len(replies) < len(parts) {
+		batch := u.Part(parts[len(replies):]...)
 		if err := s.runSegment(batch, do); err != nil {
-			if replies.Buf = replies.Buf[:mark]; mark == 0 {
+			if len(replies) == 0 {
 				return err
 			}
-			batch.Fail(rest, s.fw.opt.Refusal(err))
-			break
+			batch.Rewind(fsm.ReplyMark{})
+			batch.Fail(batch.Ops, s.fw.opt.Refusal(err))
 		}
 		u.Absorb(batch)
-		rest = rest[len(batch.Attempted()):]
+		for _, reply := range batch.Replies(0) {
+			replies = append(replies, reply)
+		}
 	}
 	// Only if every part was refused with WrongRegion may another region run the whole command.
 	if !slices.ContainsFunc(parts, func(op fsm.Op) bool { return op.Result.Status != fsm.WrongRegion }) {
 		u.Ops[0].Result = parts[0].Result
 	}
-	joinReplies(u.Reply, resp.Split(replies.Buf), owners)
+	joinReplies(u.Reply, replies, owners)
 	return nil
 }
 

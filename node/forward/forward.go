@@ -496,7 +496,8 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	if a.ran < 0 || a.ran > len(u.Ops) || !u.TakeResults(a.results, a.replies) || !u.TakeReplies(a.replies) {
 		return store.ErrUncertain
 	}
-	u.Ran, u.Missing = a.ran, a.missing
+	u.EndAt(cmp.Or(a.ran, len(u.Ops)))
+	u.NeedMemory(a.missing)
 	u.SetOutcome(a.outcome)
 	u.Reply.Errors += a.errors
 	u.Index = a.index

@@ -91,7 +91,7 @@ func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, mark, i int) bool {
 	if n < 2 || !u.CanEndAfter(i) {
 		return false
 	}
-	dispatch.Withdraw(u, mark, i)
+	u.Withdraw(mark, i)
 	s.learn(&u.Ops[i], keys)
 	if err := s.runBatch(u, i, n); err != nil {
 		s.refuse(u, i, i+n, err)
@@ -99,9 +99,8 @@ func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, mark, i int) bool {
 	return true
 }
 
-// runBatch answers at least one of the n operations that start at index from. It sets Unit.Ran to
-// the number of answered operations in u, or to 0 if those are all. If it returns an error, it has
-// answered none.
+// runBatch answers at least one of the n operations that start at index from. The batch ends after
+// them. If it returns an error, it has answered none.
 func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 	if _, err := s.fw.awaitAnnouncement(u); err != nil {
 		return err
@@ -129,7 +128,7 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 		}
 		p.Reach(splitPosition(p.Units[0].Index))
 		s.sequences.learn(u.Ops[next:end], p.Units)
-		ran, retry := s.collect(u, ops, p.Units)
+		ran, retry := s.collect(u, next, p.Units)
 		if next, idle = next+ran, idle+1; ran > 0 {
 			u.Budget.OrNew().Refill()
 			if idle = 0; round >= fullRounds {
@@ -145,7 +144,7 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 			break
 		}
 	}
-	u.Ran = end % len(u.Ops)
+	u.EndAt(end)
 	return nil
 }
 
@@ -163,25 +162,28 @@ func (s *Shards) finishAlone(m *slots.Map, u *fsm.Unit, i, end int, retry []byte
 			break
 		}
 		op.Result = first.Result
+		u.BeginReply(next)
 		u.Reply.Relay(retry)
 	}
 	return next
 }
 
-// refuse answers the operations in the range [from, end) with an error, and sets Unit.Ran.
+// refuse answers the operations in the range [from, end) with an error, and ends the batch there.
 func (s *Shards) refuse(u *fsm.Unit, from, end int, err error) {
 	u.Fail(u.Ops[from:end], s.fw.opt.Refusal(err))
-	u.Ran = end % len(u.Ops)
+	u.EndAt(end)
 }
 
 // collect passes on the replies of the scripts that a round has executed, and adds the keys that the
-// others have requested to ops. retry is the reply of the first of those others, if it has one.
-func (s *Shards) collect(u *fsm.Unit, ops []fsm.Op, round []*fsm.Unit) (ran int, retry []byte) {
-	ran = executed(round)
+// others have requested to their operations, which begin at index from. retry is the reply of the
+// first of those others, if it has one.
+func (s *Shards) collect(u *fsm.Unit, from int, round []*fsm.Unit) (ran int, retry []byte) {
+	ran, ops := executed(round), u.Ops[from:]
 	for i, one := range round {
 		if i < ran {
 			ops[i] = one.Ops[0]
 			u.Absorb(one)
+			u.BeginReply(from + i)
 			u.Reply.Append(one.Reply)
 			continue
 		}

@@ -3,7 +3,6 @@ package forward
 import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
@@ -24,16 +23,15 @@ import (
 // too. Committing a pipeline as one cross-shard transaction would also do that, but it changes what
 // blocked clients get and what happens when memory is full.
 
-// runSegment runs the first segment of u, a batch of one connection's pipelined commands. If
-// operations are left, it sets Unit.Ran to the number that it has answered. do sends operations to
-// one shard, for example with Group.Do.
+// runSegment runs the first segment of u, a batch of one connection's pipelined commands. do
+// sends operations to one shard, for example with Group.Do.
 func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	m, order, mark, length := s.fw.n.Map(), u.Order, len(u.Reply.Buf), len(u.Ops)
 	if m.Level.Has(rules.OrderedUnits) {
 		u.Order = fsm.StopOnRetry
 		defer func() { u.Order = order }()
 	}
-	u.Ran = 0
+	u.ClearResults()
 	var buf [16]uint32
 	var shards []uint32
 	if m.Sharded() {
@@ -48,7 +46,7 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error
 	}
 	u.Window = widened(u.Window)
 	return u.RunFirst(length, func(u *fsm.Unit) (err error) {
-		if u.ClearResults(); shards != nil {
+		if shards != nil {
 			err = s.onceAt(u, shards, do)
 		} else {
 			err = s.unsharded(u, do)
@@ -127,10 +125,10 @@ func (s *Shards) completeSegment(m *slots.Map, u *fsm.Unit, mark int, do func(*G
 	}
 	target := (&allGroups{s: s, u: u}).target(m, do)
 	if s.fw.opt.Strict == nil || !s.fw.opt.Strict() {
-		target.Resend = func(i int, replies []byte) []byte { return s.resend(u, i, replies, do) }
+		target.Resend = func(i int, replies [][]byte) bool { return s.resend(u, i, replies, do) }
 	}
 	if dispatch.Complete(u, mark, target) {
-		u.Window = u.Ran
+		u.Window = len(u.Attempted())
 	}
 }
 
@@ -138,42 +136,35 @@ func (s *Shards) completeSegment(m *slots.Map, u *fsm.Unit, mark int, do func(*G
 // rest of its operations in the segment, while the other shards run theirs. resend sends the
 // skipped ones again together, because retrying each alone would cost it a commit.
 //
-// encoded holds the replies of the operations from index from on. resend returns them with the new
-// replies in place of the old ones, or nil if there were fewer than two operations to send.
-func (s *Shards) resend(u *fsm.Unit, from int, encoded []byte, do func(*Group, *fsm.Unit) error) []byte {
-	m, ops, part := s.fw.n.Map(), u.Attempted()[from:], u.Part()
+// replies holds those of the operations from index from on. resend replaces the ones that it has got,
+// and returns false if there were fewer than two operations to send.
+func (s *Shards) resend(u *fsm.Unit, from int, replies [][]byte, do func(*Group, *fsm.Unit) error) bool {
+	m := s.fw.n.Map()
 	var indexes []int
 	var shards []uint32
-	for i := range ops {
-		op := &ops[i]
+	for i := from; i < len(u.Attempted()); i++ {
+		op := &u.Ops[i]
 		if !op.Result.Retryable() {
 			continue
 		}
-		at, blocks := s.groupNumber(m, op), u.Waiter != nil && from+i == len(u.Ops)-1
+		at, blocks := s.groupNumber(m, op), u.Waiter != nil && i == len(u.Ops)-1
 		if op.Result.Status != fsm.Skipped || op.Reaches() || op.Watch != nil || at == several || blocks {
 			break // It needs its own retries, and later operations must not overtake it.
 		}
-		part.Ops, indexes, shards = append(part.Ops, *op), append(indexes, i), append(shards, at)
+		indexes, shards = append(indexes, i), append(shards, at)
 	}
 	if len(indexes) < 2 {
-		return nil
+		return false
 	}
+	part := u.Split(indexes)
 	part.Reply = portionReply(u.Reply)
-	part.ClearResults()
 	if err := s.divide(part, shards, part.Writes(), do); err != nil {
 		part.Rewind(fsm.ReplyMark{})
 		part.Fail(part.Ops, s.fw.opt.Refusal(err))
 	}
 	u.Absorb(part)
-	var merged []byte
-	fresh, next := part.Reply.Buf, 0
-	for i, reply := range resp.Split(encoded) {
-		if next < len(part.Attempted()) && indexes[next] == i {
-			n := resp.Len(fresh)
-			ops[i], reply, fresh = part.Ops[next], fresh[:n], fresh[n:]
-			next++
-		}
-		merged = append(merged, reply...)
+	for j, reply := range part.Replies(0) {
+		u.Ops[indexes[j]], replies[indexes[j]-from] = part.Ops[j], reply
 	}
-	return merged
+	return true
 }

@@ -233,7 +233,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 		f.fw.opt.OnUnit(u, node.Addr())
 	}
 	if u.Measure > 0 && !u.Scripts() {
-		u.Missing += meter.Wanted() // The session waits for that much memory, and repeats the reads.
+		u.NeedMemory(meter.Wanted()) // The session waits for that much memory, and repeats the reads.
 	}
 	u.PackReplies()
 	a := answer{replies: u.Reply.Buf, errors: u.Reply.Errors, index: u.Index, flushed: flushed, ran: u.Ran, missing: u.Missing,

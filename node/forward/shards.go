@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/shardrpc"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -62,8 +61,8 @@ func (s *Shards) DoStale(u *fsm.Unit) error {
 	})
 }
 
-// run runs the first segment of a batch, and calls do to run operations at one shard. If operations
-// are left, Unit.Ran is the number that have run, and the caller must submit the rest.
+// run runs the first segment of a batch, and calls do to run operations at one shard. The caller
+// must submit the operations that it has not reached.
 func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	if s.fw.n.Map().Cluster == "" && s.awaitFirstMap(u) != nil {
 		return store.ErrLoading
@@ -190,64 +189,62 @@ func (s *Shards) watchLost(u *fsm.Unit) bool {
 
 // portion holds the operations of a segment that go to one shard.
 type portion struct {
-	f     *Group
-	unit  *fsm.Unit
-	steps []int // Their indexes in the segment.
-	err   error
+	f       *Group
+	indexes []int // In the segment.
 }
 
-// divide splits a segment by shard, runs the portions, and joins their replies.
+// divide splits a segment by shard, runs the parts, and joins their answers. It returns an error only
+// if all parts have failed. writes indicates that the segment contains a write.
 func (s *Shards) divide(u *fsm.Unit, shards []uint32, writes bool, do func(*Group, *fsm.Unit) error) error {
-	portions := s.portions(u, shards)
+	portions := s.portions(shards)
 	if len(portions) == 1 {
 		return s.whole(u, portions[0].f, do)
 	}
-	for _, p := range portions {
-		p.unit = u.Part(make([]fsm.Op, len(p.steps))...)
-		for j, step := range p.steps {
-			p.unit.Ops[j] = u.Ops[step]
-		}
-		p.unit.Reply = portionReply(u.Reply)
-		// Room and Measure limit the size of the replies. A shard then stops early (Unit.Ran), or
-		// only counts the bytes that do not fit (Unit.Missing), and the reads run again.
-		if !writes { // Only reads can be discarded and repeated.
-			p.unit.Room, p.unit.Measure = u.Room, u.Measure
-		}
-		if p.steps[len(p.steps)-1] == len(u.Ops)-1 {
-			p.unit.Waiter = u.Waiter
+	parts, errs := make([]*fsm.Unit, len(portions)), make([]error, len(portions))
+	for i, p := range portions {
+		parts[i] = u.Split(p.indexes)
+		// Room and Measure limit the size of the replies. A shard then stops early, or only counts
+		// the bytes that do not fit, and the reads run again.
+		if parts[i].Reply = portionReply(u.Reply); !writes { // Only reads can be discarded and repeated.
+			parts[i].Room, parts[i].Measure = u.Room, u.Measure
 		}
 	}
+	run := func(i int) { errs[i] = s.whole(parts[i], portions[i].f, do) }
 	if u.Tracked() { // A session records its reads on one goroutine.
-		for _, p := range portions {
-			s.runPortion(p, do)
+		for i := range parts {
+			run(i)
 		}
 	} else {
-		shardrpc.Each(len(portions), func(i int) { s.runPortion(portions[i], do) })
+		shardrpc.Each(len(parts), run)
 	}
-	return s.join(u, portions, writes)
+	if !slices.Contains(errs, nil) {
+		return errs[max(slices.Index(errs, store.ErrUncertain), 0)]
+	}
+	for i, part := range parts {
+		if errs[i] != nil {
+			part.Rewind(fsm.ReplyMark{})
+			part.Fail(part.Ops, s.fw.opt.Refusal(errs[i]))
+		} else {
+			// Another part may make these reads run again. They must not count their hits or send
+			// their events twice.
+			part.MarkReported()
+		}
+	}
+	u.Join(parts)
+	return nil
 }
 
 // whole runs an entire batch at one shard.
 func (s *Shards) whole(u *fsm.Unit, f *Group, do func(*Group, *fsm.Unit) error) error {
-	watch := u.Ops[0].Watch
-	if watch != nil {
-		u.Ops[0].Watch = s.watches.part(watch, f.id)
-		defer func() { u.Ops[0].Watch = watch }()
-	}
-	if err := runOrSkip(f, u, do); err != nil {
-		return err
-	}
-	u.Index = positionOf(f.id, u.Index)
-	return nil
-}
-
-func (s *Shards) runPortion(p *portion, do func(*Group, *fsm.Unit) error) {
-	for i := range p.unit.Ops {
-		if w := p.unit.Ops[i].Watch; w != nil {
-			p.unit.Ops[i].Watch = s.watches.part(w, p.f.id)
+	for i := range u.Ops {
+		if watch := u.Ops[i].Watch; watch != nil {
+			u.Ops[i].Watch = s.watches.part(watch, f.id)
+			defer func() { u.Ops[i].Watch = watch }()
 		}
 	}
-	p.err = runOrSkip(p.f, p.unit, do)
+	err := runOrSkip(f, u, do)
+	u.Index = positionOf(f.id, u.Index)
+	return err
 }
 
 // runOrSkip runs a batch at one shard. If the shard has been removed, it marks the operations as
@@ -262,7 +259,7 @@ func runOrSkip(f *Group, u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 }
 
 // portions groups operations by shard. An operation without keys joins the preceding one.
-func (s *Shards) portions(u *fsm.Unit, shards []uint32) (all []*portion) {
+func (s *Shards) portions(shards []uint32) (all []portion) {
 	last := slots.FirstGroup
 	if i := slices.IndexFunc(shards, func(at uint32) bool { return at != anywhere }); i >= 0 {
 		last = shards[i]
@@ -272,75 +269,13 @@ func (s *Shards) portions(u *fsm.Unit, shards []uint32) (all []*portion) {
 			at = last
 		}
 		last = at
-		n := slices.IndexFunc(all, func(p *portion) bool { return p.f.id == at })
+		n := slices.IndexFunc(all, func(p portion) bool { return p.f.id == at })
 		if n < 0 {
-			n, all = len(all), append(all, &portion{f: s.fw.Of(at)})
+			n, all = len(all), append(all, portion{f: s.fw.Of(at)})
 		}
-		all[n].steps = append(all[n].steps, i)
+		all[n].indexes = append(all[n].indexes, i)
 	}
 	return all
-}
-
-// join merges the portions' replies into u in their original order. It returns an error only if all
-// portions have failed. writes indicates that the segment contains a write.
-func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
-	steps, failed := len(u.Ops), 0
-	var first error
-	for _, p := range portions {
-		if p.err != nil {
-			failed++
-			if first == nil || p.err == store.ErrUncertain {
-				first = p.err
-			}
-		}
-	}
-	if failed == len(portions) {
-		return first
-	}
-	replies := make([][]byte, steps)
-	ran := steps
-	u.Missing = 0
-	for _, p := range portions {
-		if p.steps[len(p.steps)-1] == len(u.Ops)-1 {
-			u.Waiter = p.unit.Waiter
-		}
-		if p.err != nil {
-			p.unit.Rewind(fsm.ReplyMark{})
-			p.unit.Fail(p.unit.Ops, s.fw.opt.Refusal(p.err))
-		} else if !writes {
-			// Large replies of another portion may make these reads run again. They must not count
-			// their hits or send their events twice.
-			p.unit.MarkReported()
-		}
-		if p.unit.Ran > 0 && writes { // Later operations have run elsewhere, so the segment cannot end here.
-			fsm.Skip(p.unit.Ops[p.unit.Ran:], p.unit.Reply)
-			p.unit.Ran = 0
-		}
-		rest := p.unit.Reply.Buf
-		p.unit.Index = positionOf(p.f.id, p.unit.Index)
-		u.Absorb(p.unit)
-		u.Reply.Errors += p.unit.Reply.Errors
-		for i, step := range p.steps {
-			p.unit.Ops[i].Watch = u.Ops[step].Watch // A retry needs the whole watch.
-			u.Ops[step] = p.unit.Ops[i]
-			if p.unit.Ran > 0 && i >= p.unit.Ran {
-				ran = min(ran, step)
-				continue
-			}
-			n := resp.Len(rest) // 0 for a blocked command.
-			replies[step], rest = rest[:n:n], rest[n:]
-		}
-		if p.unit.Missing > 0 {
-			u.Missing += len(rest) // An incomplete reply, which the next run needs memory for.
-		}
-	}
-	for _, r := range replies[:ran] {
-		u.Reply.Raw(r)
-	}
-	if u.Ran = ran; ran == len(u.Ops) {
-		u.Ran = 0
-	}
-	return nil
 }
 
 // awaitFirstMap waits until a node that has just started knows its shards, which it does once its

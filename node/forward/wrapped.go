@@ -39,6 +39,5 @@ func (s *Shards) refuseWrapped(u *fsm.Unit, shard uint32) bool {
 	name := string(bytes.ToLower(inner.Args[0]))
 	u.Reply.Error("ERR ONCE cannot run '" + name + "' on several shards, so the " +
 		"transaction was discarded: send that command separately, or use MULTI without ONCE")
-	u.Missing = 0
 	return true
 }

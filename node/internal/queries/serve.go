@@ -167,8 +167,8 @@ func (s shardQuery) delete(ctx context.Context) ([]byte, error) {
 	if err := s.g.Do(u); err != nil {
 		return nil, err
 	}
-	more := len(keys) == deleteBatch || u.Ran > 0
-	for i, reply := range resp.Split(u.Reply.Buf) {
+	more := len(keys) == deleteBatch || len(u.Attempted()) < len(keys)
+	for i, reply := range u.Replies(0) {
 		switch {
 		case u.Ops[i].Result.Retryable():
 			return nil, errMigrating
