@@ -224,8 +224,8 @@ type Blocked struct {
 // on. No single shard can tell that if the keys are in several, so the client's node uses the
 // result to decide whether to run the command or to wait.
 //
-// b is nil if the command can be served or fails. waited is the previous result if the command is
-// already blocked. gone may then be the error reply that ends the wait because a key was deleted.
+// b is nil if the command can be served or fails. waited may be a previous result for the same
+// command. gone may then be the error reply that ends its wait because a key was deleted.
 func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules.Level, now int64) (b *Blocked, gone []byte, err error) {
 	s := p.take()
 	defer func() {

@@ -93,6 +93,7 @@ type Waiter struct {
 
 	elsewhere func(End)        // see Elsewhere
 	turn      func(key string) // says that it is the turn of a command that runs elsewhere; see wait_remote.go
+	fails     func()           // says that such a command would end with an error
 }
 
 type waitState uint8
@@ -310,6 +311,14 @@ func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 		seen[k.key] = true
 		s.enqueue(w, k)
 	}
+	s.begin(w)
+	if w.wait.Resume != "" {
+		s.resumeLocked(w)
+	}
+}
+
+// begin counts a waiter that has entered the queues of its keys.
+func (s *Waiters) begin(w *Waiter) {
 	w.wait.Keys, w.wait.Args = nil, nil
 	w.state = stateWaiting
 	s.n.Add(1)
@@ -319,9 +328,6 @@ func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 	}
 	if w.wait.Absent {
 		s.absent.Add(1)
-	}
-	if w.wait.Resume != "" {
-		s.resumeLocked(w)
 	}
 }
 
@@ -348,7 +354,10 @@ func (w *Waiter) enter(queue *list.List) *list.Element {
 		return queue.PushBack(w) // A lease can change hands several times within the margin below.
 	}
 	for e := queue.Back(); e != nil; e = e.Prev() {
-		if before := e.Value.(*Waiter); before.at < w.at-together || before.Client <= w.Client {
+		before := e.Value.(*Waiter)
+		// A remote command renews its place, and must then get ahead of those that came later.
+		later := w.turn != nil && before.at > w.at+together
+		if before.at < w.at-together || before.Client <= w.Client && !later {
 			return queue.InsertAfter(w, e)
 		}
 	}

@@ -11,24 +11,28 @@ import (
 // A command that blocks on keys of several shards runs on the client's node (node/lending). That
 // node sets a Watch on the keys in each shard, which holds a Place in the shard's queues of blocked
 // clients. Clients are thus served in order of arrival, whichever node they use. The command is
-// notified when its turn comes. Later waiters then wait until its watch is removed, which means
-// that it was served or found nothing.
+// notified when its turn comes. Later waiters that compete with it then wait until its watch is
+// removed, which means that it was served or found nothing.
 //
 // The session's own Waiter is in none of these queues if the wait is managed by node/lending, or by
 // a primary on another node. See Waiter.Elsewhere.
 
-// Place is the queue position of a remote command that removes elements.
+// Place is the queue position of a remote command.
 type Place struct {
 	At     int64 // The arrival time, in Unix milliseconds.
 	Client int64 // Waiter.Client
-	Kind   keyspace.Kind
+
+	// Op is the command, with the arguments of Wait.Args. Below rules.OneWait it is nil, and the
+	// command waits for any value of Kind.
+	Op   *Op
+	Kind keyspace.Kind
 
 	// Turn is called once, under a lock, when the command's turn comes at a key.
 	Turn func(key string)
 }
 
-// Place returns the queue position for a command that arrived at the given Unix time in
-// milliseconds. It returns nil if the command does not compete with others for elements.
+// Place returns the queue position below rules.OneWait, for a command that arrived at the given Unix
+// time in milliseconds. It returns nil unless the command pops a list or a sorted set.
 func (b *Blocked) Place(at, client int64) *Place {
 	if b.wait.Kind != keyspace.KindList && b.wait.Kind != keyspace.KindZSet {
 		return nil
@@ -47,26 +51,35 @@ func (b *Blocked) At(key string) Op {
 }
 
 // LineUp adds a watch that has a Place to the queues of its keys. From then on, changes to these
-// keys do not invalidate the watch.
-func (wt *WaitingClients) LineUp(w *Watch) { wt.waiters.lineUp(w) }
-
-func (s *Waiters) lineUp(w *Watch) {
+// keys do not invalidate the watch. Its Touched function is also called if the command would fail.
+func (wt *WaitingClients) LineUp(w *Watch) {
+	p, s := w.Place, wt.waiters
+	w.waiter = &Waiter{Client: p.Client, set: s, at: p.At, wait: Wait{Kind: p.Kind}, cmd: placeCommand, turn: p.Turn, fails: w.Touched}
+	if op := p.Op; op != nil && op.Cmd != nil && op.Cmd.Wait != nil {
+		if wait, ok := op.Cmd.Wait(&wt.m.probe(op.DB, op.Args, wt.m.now).ReadCall); ok {
+			w.waiter.cmd, w.waiter.wait = op.Cmd, wait
+		}
+	}
+	w.waiter.wait.One = false // No entry serves it.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w.waiter = &Waiter{Client: w.Place.Client, set: s, at: w.Place.At, wait: Wait{Kind: w.Place.Kind}, cmd: placeCommand, state: stateWaiting, turn: w.Place.Turn}
 	for k := range w.keys {
 		s.enqueue(w.waiter, k)
 		s.mark(k) // The key may already have elements. Earlier waiters get them first.
 	}
-	s.n.Add(1)
-	s.arrivals.Add(1)
+	s.begin(w.waiter)
 	s.update()
 }
 
 // called reports whether it is the turn of a remote command that is first in a key's queue. It
 // notifies the command when the turn begins.
 func (w *Waiter) called(k watchedKey, e *keyspace.Entry, now int64) bool {
-	if w.state == stateWaiting && canServe(&w.wait, k.key, e, now) {
+	switch {
+	case w.state != stateWaiting:
+	case w.fails != nil && (endsWait(&w.wait, e) || waitError(&w.wait, k.key, e) != ""):
+		w.state = stateServing
+		w.fails()
+	case canServe(&w.wait, k.key, e, now):
 		w.state = stateServing
 		w.turn(k.key)
 	}

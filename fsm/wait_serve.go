@@ -62,7 +62,7 @@ func (wt *WaitingClients) Park(u *Unit, now int64) bool {
 	c.bind(wt.m, max(now, wt.m.now), &reply)
 	c.Args, c.DB, c.across, c.waiter = op.Args, op.DB, op.Across, u.Waiter
 	w, ok := op.Cmd.Wait(&c.ReadCall)
-	if !ok {
+	if !ok || w.Gone != nil {
 		return false
 	}
 	for _, key := range w.Keys {
@@ -195,15 +195,22 @@ func (wt *WaitingClients) claimKey(units []*Unit, k watchedKey, e *keyspace.Entr
 		return units
 	}
 	left, one := supply(e), true
-	creating := false // An earlier waiter is about to create the key.
+	creating := false  // An earlier waiter is about to create the key.
+	var taken []string // The consumer groups in which a remote command has its turn.
 	var next *list.Element
 	for el := queue.Front(); el != nil && (left > 0 || e == nil); el = next {
 		next = el.Next()
 		w := el.Value.(*Waiter)
 		switch {
+		case w.wait.Gone != nil && slices.Contains(taken, w.wait.Group):
 		case w.turn != nil:
-			if w.called(k, e, now) {
-				return units // Later waiters wait for the remote command's outcome.
+			// Later waiters for the same elements wait for the remote command's outcome.
+			switch {
+			case !w.called(k, e, now):
+			case w.wait.Kind != keyspace.KindStream:
+				return units
+			case w.wait.Gone != nil:
+				taken = append(taken, w.wait.Group)
 			}
 		case w.state != stateWaiting:
 			w.missed, creating = append(w.missed, k), creating || w.wait.Absent

@@ -76,8 +76,9 @@ type Command struct {
 
 	// Blocks reports whether a blocking command may block with these arguments. Nil means always.
 	Blocks func(args [][]byte) bool
-	// Wait returns what the command waits for if all its keys are missing, or false if the arguments are
-	// invalid. It lets the command block without a log entry. Leave it nil if other state matters.
+	// Wait returns what a blocking command waits for, or false if the arguments are invalid. It must not
+	// look at the keys, and gets Wait.Args if the handler has set those. It lets a write whose keys are
+	// missing block without a log entry, and lets any command wait in several shards.
 	Wait func(*ReadCall) (Wait, bool)
 	// Adds returns what a write is certain to add, so that blocked clients can be served in its entry.
 	Adds func(args [][]byte) Added

@@ -28,6 +28,9 @@ type Wait struct {
 	// Gone returns the error reply that ends the wait, or "" to continue. e is nil or has the right
 	// kind; another kind ends the wait with WRONGTYPE. If Gone is nil, the wait survives any deletion.
 	Gone func(key string, e *keyspace.Entry) string
+	// Group is the consumer group of a command that has Gone. Waiters for a stream compete for its
+	// entries only within such a group.
+	Group string
 }
 
 // Added describes what a write is certain to store at its only key if that key is missing.

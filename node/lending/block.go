@@ -1,55 +1,50 @@
 package lending
 
 import (
-	"fmt"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 )
 
-// A command such as BLPOP that blocks on keys of several shards waits at its client's node. If the
-// shards popped elements for it, two could do so at once. They therefore only send notifications,
-// and the node then runs the command as a non-blocking transaction.
+// A command such as BLPOP that blocks on keys of several shards waits in the queues of those shards,
+// among the commands that need only one (fsm.Waiters). The shards alone decide when a key can serve
+// it, and in which order. They do not run it, because two could do so at once. They tell the client's
+// node that its turn has come at a key (fsm/wait_remote.go), and the node runs it on that key without
+// blocking.
 //
-// Each shard reads and watches the keys in one step (a look; see read.go), so no change is missed.
-// It serves a key's local waiters and notifies its remote ones one at a time, in order of arrival
-// (fsm/wait_remote.go).
-//
-// The node has its own queue too, for commands that compete for the same elements (waitQueues).
-// Only the first few in it contact the shards, so that one pushed element does not wake them all.
+// The alternative was for the node to watch the keys, and to try the command on copies of their values
+// after each change. It then needs its own queue, and its own rules for commands that become ready
+// through time alone. block_legacy.go has what lower feature levels still need of that.
 
 // blocked is a command that waits for keys of several shards.
 type blocked struct {
-	l         *Coordinator
-	waiter    *fsm.Waiter
-	what      *fsm.Blocked
-	partition partition      // the awaited keys by shard
-	position  *queuePosition // in this node's queue for the same elements
-	place     *fsm.Place     // in the shards' queues; nil unless it pops a list or sorted set
-	looks     []*look        // current watches, which hold its place in the shards' queues
-	reply     *resp.Writer   // template for its reply writers
-	client    int64
+	l      *Coordinator
+	waiter *fsm.Waiter
+	what   *fsm.Blocked
+	reply  *resp.Writer // template for its reply writers
+	client int64
 
-	wake       chan struct{} // capacity 1: a key may have changed
+	partition partition      // the awaited keys by shard
+	place     *fsm.Place     // in the shards' queues; nil only below rules.OneWait
+	position  *queuePosition // only below rules.OneWait
+	looks     []*look        // the watches that hold its place
+	linedUp   bool           // none of them is known to have ended
+	woken     bool           // since it was last tried on all its keys
+
+	wake       chan struct{} // capacity 1: a shard has lost the watch, or the command would fail
 	turn       chan string   // capacity 1: it is the command's turn at this key
 	endRequest chan fsm.End  // capacity 1: the session wants to end the wait
-
-	next fsm.Op // the operation to run after waking
 }
 
-// blockedRecheck is how often a command rereads its keys without a notification, because a node
-// that considers this one disconnected drops its watches.
+// blockedRecheck is how often a command renews its places, because a node that considers this one
+// disconnected drops them.
 const blockedRecheck = 10 * time.Second
-
-// turnTimeout is how long a command waits for its turn at a non-empty key before it runs anyway.
-const turnTimeout = 20 * time.Millisecond
 
 // block runs a blocking command if it can be served now, and otherwise starts its wait.
 func (l *Coordinator) block(s *operation) error {
@@ -124,83 +119,54 @@ func (l *Coordinator) wouldWait(s *operation) (what *fsm.Blocked, err error) {
 	return what, err
 }
 
+// offer sends v unless the channel is full. Its callers may hold a lock.
+func offer[T any](c chan<- T, v T) {
+	select {
+	case c <- v:
+	default:
+	}
+}
+
 func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
 	b := &blocked{l: l, waiter: w, what: what, reply: u.Reply.Derive(), client: u.Client,
 		wake: make(chan struct{}, 1), turn: make(chan string, 1), endRequest: make(chan fsm.End, 1)}
 	what.Op.Before = w.Before
-	b.place = what.Place(time.Now().UnixMilli(), w.Client)
-	// If the shards queue the waiters, several of this node's may be active at once. Otherwise only
-	// the first is, to preserve their order.
-	together := 1
-	if b.place != nil {
-		b.place.Turn = func(key string) {
-			select {
-			case b.turn <- key:
-			default: // A turn at another key is already pending.
-			}
-		}
-		together = l.activeWaiters
+	if l.n.Map().Level.Has(rules.OneWait) {
+		b.place = &fsm.Place{At: time.Now().UnixMilli(), Client: w.Client, Turn: b.call,
+			Op: &fsm.Op{Cmd: what.Op.Cmd, Args: what.Op.Args, DB: what.Op.DB, Slot: -1}}
+		// A client that counts as blocked should already have its place. run repeats a failed attempt.
+		_ = b.lineUp()
+	} else {
+		b.enterLegacy()
 	}
-	// Join the queue before Spawn, because goroutines start in any order.
-	b.position = l.waitQueues.enter(b.queueName(), together)
-	w.Elsewhere(int(hashslot.Of(what.Keys[0])), what.Timeout, func(e fsm.End) { // called under a lock
-		select {
-		case b.endRequest <- e:
-		default:
-		}
-	})
+	w.Elsewhere(int(hashslot.Of(what.Keys[0])), what.Timeout, func(e fsm.End) { offer(b.endRequest, e) })
 	// Owned by Node. It stops when the command was served, its session ends the wait, or n.Stopping() closes; Close waits.
 	if !l.n.Spawn(b.run) {
-		b.position.leave()
+		b.leave()
 		w.Finish(fsm.Failed, nil, 0, store.ErrClosed)
 	}
 }
 
-// privateQueues numbers the queues that hold a single command.
-var privateQueues atomic.Uint64
+// call implements fsm.Place.Turn. It is dropped if a turn at another key is pending.
+func (b *blocked) call(key string) { offer(b.turn, key) }
 
-// queueName returns the name of the command's waitQueue. Commands that compete for the same
-// elements share one.
-func (b *blocked) queueName() string {
-	op := &b.what.Op
-	var s strings.Builder
-	fmt.Fprintf(&s, "%s %d ", op.Cmd.Group, op.DB)
-	switch op.Cmd.Name {
-	case "XREAD": // It consumes nothing, so it competes with no other command.
-		fmt.Fprintf(&s, "%d", privateQueues.Add(1))
-		return s.String()
-	case "XREADGROUP":
-		fmt.Fprintf(&s, "%q ", op.Args[2])
-	}
-	for _, k := range b.what.Keys {
-		fmt.Fprintf(&s, "%q ", k)
-	}
-	return s.String()
+// leave gives up the command's places.
+func (b *blocked) leave() {
+	b.l.unwatch(b.looks)
+	b.position.leave()
 }
 
-// run is the goroutine of a waiting command. Once the command is active in this node's queue, it
-// waits for the keys and runs, and repeats that if another client was faster. It then reports the
-// outcome to the session.
+// run is the goroutine of a waiting command. It runs the command whenever that is worthwhile, until
+// no other client was faster, and reports the outcome to the session.
 func (b *blocked) run() {
-	defer b.position.leave()
-	defer func() { b.l.unwatch(b.looks) }()
-	select {
-	case <-b.position.turn:
-	case e := <-b.endRequest:
-		b.waiter.Finish(e, nil, 0, nil)
-		return
-	case <-b.l.n.Stopping():
-		b.waiter.Finish(fsm.Failed, nil, 0, store.ErrClosed)
-		return
-	}
+	defer b.leave()
 	for {
-		reply, e, err := b.await()
-		u := &fsm.Unit{Ops: []fsm.Op{b.next}, Reply: b.reply.Derive(), Client: b.client}
-		if e == fsm.Waiting && err == nil && reply == nil {
+		op, e, err := b.await()
+		u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: b.reply.Derive(), Client: b.client}
+		if e == fsm.Waiting && err == nil {
 			if err = b.l.run(&operation{Unit: u}); err == nil && isNull(u.Reply.Buf) {
 				continue
 			}
-			reply = u.Reply.Buf
 		}
 		switch {
 		case err != nil:
@@ -213,94 +179,82 @@ func (b *blocked) run() {
 			if b.waiter.Found != nil {
 				b.waiter.Found()
 			}
-			b.waiter.Finish(fsm.Served, reply, u.Index, nil)
+			b.waiter.Finish(fsm.Served, u.Reply.Buf, u.Index, nil)
 		}
 		return
 	}
 }
 
-// await waits until the command is worth running, the session ends the wait (e), or the command
-// fails (an error reply, or err).
-func (b *blocked) await() (reply []byte, e fsm.End, err error) {
-	for e == fsm.Waiting && err == nil {
-		var nothing bool
-		err = b.l.retryUntil(nil, func() (time.Duration, error) {
-			nothing, reply, e, err = b.watch()
-			return 0, err
-		})
-		if !nothing {
-			break
+// await returns the operation to run, unless the session ends the wait first (e) or an error occurs.
+func (b *blocked) await() (op fsm.Op, e fsm.End, err error) {
+	e, err = b.awaitLegacy()
+	for op.Cmd == nil && e == fsm.Waiting && err == nil {
+		op, e, err = b.round()
+		if b.linedUp = false; len(b.endRequest) > 0 { // Do not take an element for a client that has left.
+			e = <-b.endRequest
 		}
 	}
-	return reply, e, err
+	return op, e, err
 }
 
-// watch is one round of await: it reads the keys and, if necessary, waits for a notification. The
-// first result is true if another round must follow. The other results are those of await.
-func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
-	select { // Discard notifications from earlier looks.
-	case <-b.wake:
-	default:
+// round renews the command's places if necessary, and waits for one event. op is zero unless the
+// command should run.
+func (b *blocked) round() (op fsm.Op, e fsm.End, err error) {
+	if !b.linedUp {
+		if err := b.l.retryUntil(nil, func() (time.Duration, error) { return 0, b.lineUp() }); err != nil {
+			return op, e, err
+		}
 	}
+	pause := knob.ReviewWaiters.Time(blockedRecheck)
+	switch {
+	case !b.linedUp:
+		pause = retryAfter // The keys are locked.
+	case b.woken || b.place == nil:
+		// The command fails with its first error in the order of its keys, which no shard knows.
+		b.woken = false
+		all := &fsm.Unit{Ops: []fsm.Op{b.what.Op}}
+		if what, err := b.l.wouldWait(&operation{Unit: all}); what == nil || err != nil {
+			return b.what.Op, e, err
+		}
+	}
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
 	select {
+	case key := <-b.turn:
+		op = b.what.At(key)
+	case <-b.wake:
+		b.woken = true
+	case <-timer.C:
+	case e = <-b.endRequest:
+	case <-b.l.n.Stopping():
+		err = store.ErrClosed
+	}
+	return op, e, err
+}
+
+// lineUp puts the command into the queues of its keys, in place of its earlier places. It leaves
+// linedUp false if a key is locked.
+func (b *blocked) lineUp() error {
+	select { // The new places repeat a turn that is still due.
 	case <-b.turn:
 	default:
 	}
-	b.next = b.what.Op
 	parts, err := b.partition.in(b.l.n.Map(), &b.what.Op, func() []fsm.NeededKey {
 		keys := make([]fsm.NeededKey, len(b.what.Keys))
 		for i, k := range b.what.Keys {
-			keys[i] = fsm.NeededKey{DB: b.what.Op.DB, Key: k}
+			keys[i] = fsm.NeededKey{DB: b.what.Op.DB, Key: k, NoValue: true, Counted: true}
 		}
 		return keys
 	})
 	if err != nil {
-		return false, nil, fsm.Waiting, err
+		return err
 	}
 	meter := b.l.ownReads.NewMeter(budget.Repeatable)
 	defer meter.Close()
-	looks, ok, err := b.l.lookAt(meter, parts, func() { // called under a lock
-		select {
-		case b.wake <- struct{}{}:
-		default:
-		}
-	}, b.place)
-	if err != nil {
-		return false, nil, fsm.Waiting, err
-	}
-	review, there := knob.ReviewWaiters.Time(blockedRecheck), false
-	if ok {
-		b.l.unwatch(b.looks) // Only now, so that the new looks keep the queue position.
+	looks, ok, err := b.l.lookAt(meter, parts, func() { offer(b.wake, struct{}{}) }, b.place)
+	if b.linedUp = ok; ok {
+		b.l.unwatch(b.looks) // Only now, so that no later command overtakes this one.
 		b.looks = looks
-		again, gone, err := b.l.scratchPool.Wait(&b.what.Op, b.what, valuesOf(looks), b.l.n.Map().Level, time.Now().UnixMilli())
-		for _, k := range looks {
-			k.values = nil // The wait needs only the watches.
-		}
-		// again is nil if the command could be served now. It then runs at once, unless it has a
-		// place in the shards' queues and must wait for its turn. gone is an error reply.
-		if err != nil || gone != nil || again == nil && b.place == nil {
-			return false, gone, fsm.Waiting, err
-		}
-		if there = again == nil; there {
-			review = turnTimeout
-		}
-	} else {
-		review = retryAfter // The keys are locked.
 	}
-	meter.Close()
-	timer := time.NewTimer(review)
-	defer timer.Stop()
-	select {
-	case <-b.wake:
-	case key := <-b.turn:
-		b.next = b.what.At(key)
-		return false, nil, fsm.Waiting, nil
-	case <-timer.C:
-		return !there, nil, fsm.Waiting, nil
-	case e = <-b.endRequest:
-		return false, nil, e, nil
-	case <-b.l.n.Stopping():
-		return false, nil, fsm.Waiting, store.ErrClosed
-	}
-	return true, nil, fsm.Waiting, nil
+	return err
 }

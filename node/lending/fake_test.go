@@ -148,7 +148,6 @@ func (n *fakeNode) open() {
 		n.c.t.Fatal(err)
 	}
 	n.l = New(n, Options{Machine: fsm.Options{Databases: 4}})
-	n.l.activeWaiters = 1 // its groups call all who wait at once
 	n.l.Offer()
 	n.mux.OnDown(func(id string) { n.Spawn(func() { n.l.Lost(id) }) })
 }
@@ -462,6 +461,7 @@ func (g *fakeGroup) entry(op fsm.Op, reply *resp.Writer, client int64) {
 
 // looked calls those whose looks have come to nothing.
 func (g *fakeGroup) looked() {
+	g.m.Waiting.Claim(now(), 1) // All waiters are remote, so this only calls them.
 	for w := range g.looks {
 		if w.Touched != nil && !g.m.Waiting.WatchHolds(w, now()) {
 			delete(g.looks, w)
@@ -801,7 +801,10 @@ func (g led) Look(w *fsm.Watch, keys []fsm.NeededKey) (values []fsm.HeldKey, ok 
 		values = append(values, g.show(&k))
 		g.m.Waiting.Watch(w, k.DB, k.Key, now())
 	}
-	g.looks[w] = keys
+	if g.looks[w] = keys; w.Place != nil {
+		g.m.Waiting.LineUp(w)
+		g.looked()
+	}
 	return values, true, nil
 }
 
@@ -828,4 +831,5 @@ func (g led) Unwatch(w *fsm.Watch) {
 	defer g.mu.Unlock()
 	delete(g.looks, w)
 	g.m.Waiting.Unwatch(w)
+	g.looked()
 }

@@ -97,25 +97,24 @@ type Options struct {
 // write-backs and resolves the old key locks of the shards that this node leads. It is safe for
 // concurrent use.
 type Coordinator struct {
-	n             Node
-	opt           Options
-	scratchPool   *fsm.ScratchPool
-	chunked       shardrpc.Messages
-	ticks         ticks
-	waitQueues    waitQueues
-	batcher       batcher
-	rejected      rejected
-	running       chan struct{} // see admit
-	backlogged    chan struct{} // See backlogTurn.
-	copying       atomic.Int64  // See copyBudgetDivisor.
-	large         largeValues
-	links         knownLinks
-	serving       serving
-	later         later
-	transfers     transfers
-	completions   sync.Map     // from a transaction's ID to its inbox.arrivals
-	activeWaiters int          // blocked pops per waitQueue that also queue at the shards
-	values        atomic.Int64 // bytes of transferred values held for running transactions
+	n           Node
+	opt         Options
+	scratchPool *fsm.ScratchPool
+	chunked     shardrpc.Messages
+	ticks       ticks
+	waitQueues  waitQueues
+	batcher     batcher
+	rejected    rejected
+	running     chan struct{} // see admit
+	backlogged  chan struct{} // See backlogTurn.
+	copying     atomic.Int64  // See copyBudgetDivisor.
+	large       largeValues
+	links       knownLinks
+	serving     serving
+	later       later
+	transfers   transfers
+	completions sync.Map     // from a transaction's ID to its inbox.arrivals
+	values      atomic.Int64 // bytes of transferred values held for running transactions
 
 	// Budgets for the values that are copied for this node's reads, and for those of other nodes.
 	// They are separate, because a read keeps its memory while it waits for another node. With one
@@ -143,7 +142,7 @@ func New(n Node, o Options) *Coordinator {
 		o.Logger = hclog.NewNullLogger()
 	}
 	limit := func() int64 { return min(maxValues, budget.Memory()/16) }
-	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{threshold: knob.LargeValue.Of(largeBytes)}, activeWaiters: 16,
+	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{threshold: knob.LargeValue.Of(largeBytes)},
 		// Other nodes may still hold the numbers of an earlier process.
 		number:  rand.Uint64() >> 2,
 		running: make(chan struct{}, maxRunningBatches), backlogged: make(chan struct{}, 1),

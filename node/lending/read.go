@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/shardrpc"
-	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -30,9 +29,9 @@ import (
 // The copied values and answers are charged to a memory budget through a budget.Meter, because many
 // clients may read the same large key at once (read_memory.go).
 //
-// Blocked commands such as BLPOP also use looks, to be notified of changes (block.go). One that
-// removes elements has a position (fsm.Place) in each key's queue of blocked clients, and is
-// notified when its turn comes.
+// Blocked commands such as BLPOP also use looks, to be notified of changes (block.go). Such a
+// command has a position (fsm.Place) in each key's queue of blocked clients, and is notified when
+// its turn comes.
 
 // maxLooks is the number of optimistic attempts before a read takes locks, so that concurrent
 // writes cannot starve it.
@@ -55,8 +54,11 @@ type look struct {
 	place   *fsm.Place // a blocked command's position in the keys' queues, or nil
 }
 
-// lookHasPlace is the flag of svcLook for a request that includes an fsm.Place.
-const lookHasPlace = 1 << 1
+// Flags of svcLook.
+const (
+	lookHasPlace   = 1 << 1 // The request includes an fsm.Place.
+	lookHasCommand = 1 << 2 // Its only command is the Op of that place. It requires rules.OneWait.
+)
 
 // answered is the response to request i of callAll.
 type answered struct {
@@ -113,15 +115,18 @@ func (l *Coordinator) lookOnce(meter *budget.Meter, parts []part, touched func()
 			return nil, 0, nil
 		}
 		l.enterLook(k)
-		how := byteOf(touched != nil)
-		if place != nil && l.n.Map().Level.Has(rules.LendsToClients) {
+		how, asking := byteOf(touched != nil), &parts[i]
+		if place != nil {
 			how |= lookHasPlace
 		}
+		if place != nil && place.Op != nil {
+			how, asking = how|lookHasCommand, &part{asked: []fsm.Op{*place.Op}, proto: 2}
+		}
 		req := appendKeys(appendGroup(append(appendNumber(nil, k.number), how), k.group), parts[i].keys)
-		if how&lookHasPlace != 0 {
+		if place != nil {
 			req = append(appendNumber(appendNumber(req, uint64(place.At)), uint64(place.Client)), byte(place.Kind))
 		}
-		return k.remote, svcLook, appendAsked(req, &parts[i])
+		return k.remote, svcLook, appendAsked(req, asking)
 	}, func() {
 		for i, k := range looks {
 			p := &parts[i]
@@ -399,6 +404,9 @@ func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader)
 	asked, err := r.asked()
 	if err != nil {
 		return nil, err
+	}
+	if how&lookHasCommand != 0 && place != nil && asked != nil {
+		place.Op, asked = &asked.Ops[0], nil
 	}
 	g := l.n.Led(group)
 	if g == nil {

@@ -22,10 +22,31 @@ func xreadgroupBlocks(args [][]byte) bool {
 // awaitStreams blocks an XREAD or XREADGROUP that has found nothing, if BLOCK was given, and
 // reports whether it did. It replaces "$" with the current last ID.
 func awaitStreams(c *call.ReadCall, r *streamRead) bool {
-	if r.block == noBlock || !c.MayBlock() {
-		return false
+	return r.block != noBlock && c.MayBlock() && c.Block(streamWait(c, r))
+}
+
+// resumedWait returns the Wait function of XREAD or XREADGROUP, whose arguments have no "$".
+func resumedWait(grouped bool) func(*call.ReadCall) (call.Wait, bool) {
+	return func(c *call.ReadCall) (call.Wait, bool) {
+		r, errText := parseStreamRead(c.Args, grouped)
+		if errText != "" {
+			return call.Wait{}, false
+		}
+		for i := 0; !grouped && i < len(r.ids); i++ {
+			id, ok := strictStreamID(r.ids[i])
+			last := call.CString(r.ids[i]) == "+"
+			if !ok && !last {
+				return call.Wait{}, false
+			}
+			r.after, r.last = append(r.after, id), append(r.last, last)
+		}
+		return streamWait(c, &r), true
 	}
-	w := call.Wait{Kind: keyspace.KindStream, Keys: r.keys, Timeout: r.block, Only: onlyStream(r.grouped)}
+}
+
+// streamWait describes the wait of a command whose start IDs are resolved.
+func streamWait(c *call.ReadCall, r *streamRead) call.Wait {
+	w := call.Wait{Kind: keyspace.KindStream, Keys: r.keys, Timeout: r.block, Only: onlyStream(r.grouped), Group: string(r.group)}
 	w.Args = append(w.Args, c.Args[:len(c.Args)-len(r.ids)]...)
 	if r.grouped {
 		w.Args = append(w.Args, r.ids...) // All are ">", because reading history never blocks.
@@ -45,7 +66,7 @@ func awaitStreams(c *call.ReadCall, r *streamRead) bool {
 		if r.claims {
 			w.Due = func(e *keyspace.Entry, now int64) int64 { return nextClaimTime(e.Stream().Group(group), minIdle, now) }
 		}
-		return c.Block(w)
+		return w
 	}
 	type start struct {
 		after keyspace.StreamID
@@ -66,7 +87,7 @@ func awaitStreams(c *call.ReadCall, r *streamRead) bool {
 		from := starts[key]
 		return from.last && e.Stream().Len() > 0 || !from.last && from.after.Less(e.Stream().LastID())
 	}
-	return c.Block(w)
+	return w
 }
 
 // onlyStream returns a function that reduces the arguments of XREAD or XREADGROUP to one stream.

@@ -97,7 +97,7 @@ var streamCommands = []*call.Command{
 		Syntax:  "key end start [COUNT count]",
 		Summary: "Returns the entries of a stream between two IDs, in reverse order.",
 	}},
-	{Read: xread, Extents: readExtents(false), Capture: call.ReadsEntries, Blocks: xreadBlocks, Seeks: true, Spec: command.Spec{
+	{Read: xread, Extents: readExtents(false), Capture: call.ReadsEntries, Blocks: xreadBlocks, Wait: resumedWait(false), Seeks: true, Spec: command.Spec{
 		Name: "XREAD", Arity: -4, Flags: command.ReadOnly | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(1),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -105,7 +105,7 @@ var streamCommands = []*call.Command{
 		Summary: "Returns the entries of streams after the given IDs.",
 		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
-	{Write: xreadgroup, Allocates: deliveryBytes, MayNeed: mayDeliverMany, Extents: readExtents(true), Capture: call.ReadsEntries | call.Consumes, Blocks: xreadgroupBlocks, Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Seeks: true, Grows: true, Spec: command.Spec{
+	{Write: xreadgroup, Allocates: deliveryBytes, MayNeed: mayDeliverMany, Extents: readExtents(true), Capture: call.ReadsEntries | call.Consumes, Blocks: xreadgroupBlocks, Wait: resumedWait(true), Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Seeks: true, Grows: true, Spec: command.Spec{
 		Name: "XREADGROUP", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(4),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
