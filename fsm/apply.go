@@ -94,11 +94,13 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		return m.failure
 	}
 	m.steps.begin(body)
+	m.steps.receipts = m.receipts
 	defer m.steps.end() // Do not retain the entry's bytes.
 	nobody := &resp.Writer{Discard: true}
 	if m.foreign != nil {
 		nobody.Heard = m.foreign.refused
 	}
+	logged := logRun{m: m, nobody: nobody, seed: seed, last: last}
 	for {
 		ops, err := m.steps.next(knob.ParsedOps.Of(warmSteps))
 		if err != nil {
@@ -112,9 +114,10 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 			if m.interrupted() {
 				break
 			}
-			m.runOp(&ops[i], nobody, nil, seed, last)
+			logged.run(&ops[i])
 		}
 	}
+	logged.abort()
 	m.endEntry()
 	return m.failure
 }
@@ -276,10 +279,14 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 		// A read must not advance the entry's generator, because other replicas run only the
 		// writes.
 		c.Random, c.Unlogged = seed.Fork(0x5bf03635), true
+		m.silent = m.forReceipt
 		if op.Cmd.HasEstimate() && m.lacksRoom(op) { // Earlier writes may have changed its needs.
 			c.Error(errNoReply)
 		} else {
 			c.readIfAllowed(op.Cmd)
+		}
+		if m.silent {
+			m.silent, c.Hits, c.Misses = false, 0, 0 // The primary counts them.
 		}
 	} else {
 		m.step++

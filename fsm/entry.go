@@ -18,7 +18,8 @@ import (
 // be read by a person and parsed by Redis. A binary format would need an encoder and a tool of its own.
 //
 //	#q2 <time> <seed> <origin> <sequence> <expire> <applied> <chain>\r\n   always first, or
-//	#q3 <level> and the same
+//	#q3 <level> and the same, and <term> if it is known
+//	#from <number> ...\r\n                               before a forwarded batch, see ticket.go
 //	#watch <index>\r\n                                   before a MULTI
 //	#slot <slot>\r\n                                     before a MULTI, of its keys
 //	#slots <slot> ...\r\n                                before a command or a MULTI whose keys lie in several
@@ -46,6 +47,10 @@ type Header struct {
 	// 0: not said.
 	Applied uint64
 	Chain   uint64
+
+	// Term, unless it is 0, is the only Raft term in which the entry has an effect. It requires
+	// rules.Tickets. See Effective.
+	Term uint64
 }
 
 // ErrEntry is returned for an entry that this binary can't understand. The node
@@ -75,7 +80,9 @@ func AppendHeader(dst []byte, h Header) []byte {
 	dst = append(dst, ' ')
 	dst = strconv.AppendUint(dst, h.Applied, 10)
 	dst = append(dst, ' ')
-	dst = strconv.AppendUint(dst, h.Chain, 16)
+	if dst = strconv.AppendUint(dst, h.Chain, 16); h.Term != 0 {
+		dst = strconv.AppendUint(append(dst, ' '), h.Term, 10)
+	}
 	return append(dst, '\r', '\n')
 }
 
@@ -85,6 +92,7 @@ func AppendHeader(dst []byte, h Header) []byte {
 // about watched keys rests.
 func AppendUnit(dst []byte, u *Unit, db int, now int64, applied uint64) ([]byte, int) {
 	u.storeReads(false)
+	dst = u.appendTicket(dst)
 	for i := range u.Ops {
 		op := &u.Ops[i]
 		switch {
@@ -212,7 +220,9 @@ func ParseHeader(data []byte) (h Header, rest []byte, err error) {
 	h.Time = int64(next(10))
 	h.Seed, h.Origin, h.Seq = next(16), next(16), next(10)
 	h.Expire = int(next(10))
-	h.Applied, h.Chain = next(10), next(16)
+	if h.Applied, h.Chain = next(10), next(16); len(fields) > 0 && h.Rules.Has(rules.Tickets) {
+		h.Term = next(10)
+	}
 	if err == nil && (len(fields) > 0 || h.Time < 0 || h.Expire < 0 || h.Rules < rules.First) {
 		err = fmt.Errorf("%w: header %.120q", ErrEntry, line)
 	}

@@ -16,6 +16,9 @@ import (
 type stepReader struct {
 	body []byte // The unread part. Arguments are slices of it.
 
+	// receipts selects the ticket lines that are returned, as operations with only Raw set. It may be nil.
+	receipts *Receipts
+
 	ops      []Op
 	args     [][]byte // Backs the arguments of ops.
 	usedOps  int      // The peak length of ops during this entry.
@@ -104,7 +107,13 @@ func (r *stepReader) next(most int) ([]Op, error) {
 			if !ok {
 				return nil, fmt.Errorf("%w: unfinished line %.40q", ErrEntry, r.body)
 			}
-			r.body, args = rest, bytes.Fields(line)
+			if r.body = rest; tx == nil && bytes.HasPrefix(line, []byte(ticketLine)) {
+				if number, _ := cutTicket(line); r.receipts.find(number) != nil {
+					r.add(nil, nil).Raw = line
+				}
+				continue
+			}
+			args = bytes.Fields(line)
 		} else {
 			found, rest, ok := r.parse(tx != nil)
 			if !ok {

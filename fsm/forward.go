@@ -208,7 +208,7 @@ func (r *forwardReader) ops(held func(uint64) *Watch, tx int) []Op {
 		}
 		switch {
 		case kind == forwardRaw:
-			op.Raw = r.Bytes()
+			op.Raw, op.sentRaw = r.Bytes(), true
 		case kind == forwardTx && tx < 0:
 			state, number := r.Byte(), r.Number()
 			if state != unwatched {

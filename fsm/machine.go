@@ -109,14 +109,16 @@ type entryState struct {
 	shardAnswers   []answered    // The other shards' answers to KEYS, DBSIZE and similar commands.
 
 	// These describe the running batch and its current operation.
-	client    int64 // The client's ID, if it is connected to this node.
-	flushed   *bool // Unit.Flushed; may be nil.
-	ordering  ordering
-	savepoint *savepoint // Set if the operation may have to be rolled back.
-	withheld  withheldKeys
-	inTx      bool
-	tx        txScope
-	streaming bool // The commands come from a followed server or from another region.
+	client     int64 // The client's ID, if it is connected to this node.
+	flushed    *bool // Unit.Flushed; may be nil.
+	ordering   ordering
+	forReceipt bool       // It gets a reply only for a Receipt.
+	silent     bool       // Its current command is a read, which the primary has run too.
+	savepoint  *savepoint // Set if the operation may have to be rolled back.
+	withheld   withheldKeys
+	inTx       bool
+	tx         txScope
+	streaming  bool // The commands come from a followed server or from another region.
 
 	// These are added to Stats after the entry, because an atomic addition per command is slow.
 	changed, hits, misses int64
@@ -159,6 +161,8 @@ type processState struct {
 	names       command.Names
 	renameSteps []Op // The internal commands that put names into an entry.
 
+	receipts *Receipts
+
 	interp     *script.Interpreter
 	running    *Running
 	brought    *BroughtScripts
@@ -169,7 +173,7 @@ type processState struct {
 
 func newProcessState(o *Options) processState {
 	p := processState{
-		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{},
+		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{}, receipts: &Receipts{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
 		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room, limited: o.Limited,
 		snapshots: snapshotGuard{spare: o.Spare, limited: o.Limited}, scriptRoom: o.ScriptRoom, collect: o.Collect, beginStep: o.Begin,
@@ -320,6 +324,7 @@ func (m *Machine) Owned() (*SlotSet, uint64) { return m.owned, m.epoch }
 // blocked clients, hooks and counters.
 func (m *Machine) TakeOver(old *Machine) {
 	m.processState = old.processState
+	m.receipts.loseAll()
 	old.indexes.Close()
 	m.Waiting.watches, m.Waiting.waiters = old.Waiting.watches, old.Waiting.waiters
 	m.Scripting.countFunctions()

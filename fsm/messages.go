@@ -47,7 +47,12 @@ type outlet struct {
 	publish  func(shard bool, channel, payload []byte)
 }
 
-func outletOf(m *Machine) outlet { return outlet{m.source, m.messages, m.Events, m.Publish} }
+func outletOf(m *Machine) outlet {
+	if m.silent {
+		return outlet{messages: silence{}}
+	}
+	return outlet{m.source, m.messages, m.Events, m.Publish}
+}
 
 // listened reports whether anybody may want the machine's keyspace events.
 func listened(m *Machine) bool {

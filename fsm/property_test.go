@@ -82,6 +82,8 @@ type trio struct {
 	memory  Memory // of the leader
 	evictor *Evictor
 	last    []byte // the entry that was applied last
+
+	forwards bool // the follower has sent the units, and computes their replies too
 }
 
 // missedEntry is an entry that the latecomer has still to apply.
@@ -180,12 +182,16 @@ func (x *trio) entry(ops ...Op) {
 	}
 	h := Header{Rules: x.level, Time: x.now, Seed: x.r.Uint64(), Origin: 1, Seq: x.index, Expire: x.r.IntN(4)}
 	data, db := AppendHeader(nil, h), 0
-	for _, u := range units {
-		u.Reply = &resp.Writer{Proto: 2 + x.r.IntN(2)}
-		data, db = AppendUnit(data, u, db, x.now, applied)
+	receipts := make([]*Receipt, len(units))
+	for i, u := range units {
+		if u.Reply = (&resp.Writer{Proto: 2 + x.r.IntN(2)}); x.forwards {
+			units[i], receipts[i] = x.forward(u, i)
+		}
+		data, db = AppendUnit(data, units[i], db, x.now, applied)
 	}
 	x.apply(data, units)
-	for _, u := range units {
+	for i, u := range units {
+		x.compareReceipt(u, receipts[i])
 		x.replies(u)
 	}
 }

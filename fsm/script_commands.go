@@ -121,6 +121,9 @@ func debugInScript(h *scriptHost, args [][]byte) {
 // publish implements PUBLISH and SPUBLISH in a script. The reply is always 0, because only the
 // delivering node knows the number of receivers, and the script could store that number.
 func (h *scriptHost) publish(shard bool, channel, payload []byte) {
+	if a := h.read.attempt; a != nil && a.logsMessages {
+		a.wrote = true
+	}
 	h.reply.Int(0)
 	outletOf(h.read.m).message(h.read.holder(), shard, channel, payload)
 }

@@ -28,6 +28,7 @@ type attempt struct {
 	kept  []func()    // messages and changes for WATCH
 
 	declaredOnly bool // a script ends like at a write if it uses a key that it has not declared
+	logsMessages bool // publishing counts as a write, because the sender repeats what is not in the log
 }
 
 // maxHeld bounds what is held back. An attempt that has more to report has run for
@@ -99,7 +100,7 @@ const (
 // must be committed before the answer is given: scripts for the cache, which EVALSHA must find after a
 // change of leader, too.
 func (sc *Scripting) Try(u *Unit, now int64, seed uint64) (Tried, []Op) {
-	a := &attempt{}
+	a := &attempt{logsMessages: u.ticket.Number != 0}
 	if !sc.m.read(u, now, seed, a) {
 		if a.wrote || u.storesReads() {
 			return TriedWrite, nil

@@ -106,6 +106,9 @@ type Unit struct {
 
 	indexes []int // For a part from Split, the index of each operation in the whole batch.
 
+	ticket BatchTicket
+	first  int // For a Section, the index of its first operation in the whole batch.
+
 	follows      bool // It is part of a Pipeline, and not the first.
 	flushed      bool // The target of Flushed in a Part.
 	readsResults bool // See ReadsResults.
@@ -165,6 +168,7 @@ type Op struct {
 
 	reported bool // See Unit.MarkReported.
 	killed   bool // Its script was killed, and must never run again.
+	sentRaw  bool // The node that has forwarded the operation has set Raw.
 
 	// RunAs is the user for whom Cmd runs, if it may encounter forbidden commands or keys. Nil
 	// means that everything is allowed.

@@ -64,6 +64,8 @@ type Waiter struct {
 	// first. Sessions whose clients have sent something wake up in no particular order.
 	Client int64
 
+	ticket BatchTicket // Of its batch.
+
 	set   *Waiters // nil: never waited
 	cmd   *Command
 	as    *RunAs
@@ -123,6 +125,10 @@ func (w *Waiter) Blocked() bool { return w.set != nil }
 
 // Timeout returns how long the command wants to wait, in ms; 0: for ever.
 func (w *Waiter) Timeout() int64 { return w.wait.Timeout }
+
+// Args returns the arguments with which another attempt continues the wait, such as those of XREAD
+// with an ID in place of "$". It returns nil if they are unknown.
+func (w *Waiter) Args() [][]byte { return w.args }
 
 // Slot returns the hash slot of the first key.
 func (w *Waiter) Slot() int { return w.slot }

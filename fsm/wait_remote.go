@@ -22,9 +22,11 @@ type Place struct {
 	At     int64 // The arrival time, in Unix milliseconds.
 	Client int64 // Waiter.Client
 
-	// Op is the command, with the arguments of Wait.Args. Below rules.OneWait it is nil, and the
+	// Cmd is the command, and Args are those of Wait.Args. Below rules.OneWait, Cmd is nil, and the
 	// command waits for any value of Kind.
-	Op   *Op
+	Cmd  *Command
+	Args [][]byte
+	DB   int
 	Kind keyspace.Kind
 
 	// Turn is called once, under a lock, when the command's turn comes at a key.
@@ -53,14 +55,18 @@ func (b *Blocked) At(key string) Op {
 // LineUp adds a watch that has a Place to the queues of its keys. From then on, changes to these
 // keys do not invalidate the watch. Its Touched function is also called if the command would fail.
 func (wt *WaitingClients) LineUp(w *Watch) {
-	p, s := w.Place, wt.waiters
-	w.waiter = &Waiter{Client: p.Client, set: s, at: p.At, wait: Wait{Kind: p.Kind}, cmd: placeCommand, turn: p.Turn, fails: w.Touched}
-	if op := p.Op; op != nil && op.Cmd != nil && op.Cmd.Wait != nil {
-		if wait, ok := op.Cmd.Wait(&wt.m.probe(op.DB, op.Args, wt.m.now).ReadCall); ok {
-			w.waiter.cmd, w.waiter.wait = op.Cmd, wait
+	p := w.Place
+	w.waiter = &Waiter{Client: p.Client, set: wt.waiters, at: p.At, wait: Wait{Kind: p.Kind}, cmd: placeCommand, turn: p.Turn, fails: w.Touched}
+	if p.Cmd != nil && p.Cmd.Wait != nil {
+		if wait, ok := p.Cmd.Wait(&wt.m.probe(p.DB, p.Args, wt.m.now).ReadCall); ok {
+			w.waiter.cmd, w.waiter.wait = p.Cmd, wait
 		}
 	}
 	w.waiter.wait.One = false // No entry serves it.
+	wt.waiters.lineUp(w)
+}
+
+func (s *Waiters) lineUp(w *Watch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k := range w.keys {
@@ -123,16 +129,23 @@ func (w *Waiter) Elsewhere(slot int, timeout int64, end func(End)) {
 	w.slot, w.wait.Timeout, w.elsewhere, w.state = slot, timeout, end, stateServing
 }
 
+// SetArgs sets the result of Args for a wait that is about to begin with Elsewhere.
+func (w *Waiter) SetArgs(args [][]byte) { w.args = args }
+
 // IsElsewhere reports whether Elsewhere began the wait.
 func (w *Waiter) IsElsewhere() bool { return w.elsewhere != nil }
 
 // Finish ends a wait that Elsewhere began, either with the reply and the index of the entry that
-// served the command, or with an error.
+// served the command, or with an error. A request to end the wait takes precedence over Deposed,
+// because the former primary may have missed it.
 func (w *Waiter) Finish(e End, reply []byte, index uint64, err error) {
 	w.set.mu.Lock()
 	defer w.set.mu.Unlock()
 	if w.state == stateEnded {
 		return
+	}
+	if e == Deposed && w.asked != Waiting {
+		e = w.asked
 	}
 	w.reply, w.index, w.moved = resp.Writer{Buf: reply}, index, inferMoved(reply)
 	w.set.finish(w, e, err)

@@ -323,7 +323,7 @@ func (w *Waiter) unit() *Unit {
 		// This is now the first key, from which the other replicas derive the slot.
 		op.Slot = int(hashslot.Of([]byte(w.on.key)))
 	}
-	return &Unit{Ops: []Op{op}, Reply: &w.reply, Client: w.Client, Waiter: w}
+	return &Unit{Ops: []Op{op}, Reply: &w.reply, Client: w.Client, Waiter: w, ticket: w.ticket}
 }
 
 // locate records the slots of a waiter's keys if there are several. They are not yet known for a

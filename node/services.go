@@ -118,6 +118,8 @@ var _ = map[byte]struct{}{
 	core.SvcPauseWrites: {}, core.SvcSnapshotting: {}, forward.SvcHeldUnit: {},
 	forward.SvcHold: {}, forward.SvcLetGo: {}, forward.SvcShard: {},
 	forward.SvcShardChanged: {},
+	// Package forward.
+	41: {}, 42: {},
 	// Package delivery.
 	151: {}, 152: {},
 	// Package lending.

@@ -81,6 +81,12 @@ type shardOf struct {
 // Do implements lending.Shard.
 func (s shardOf) Do(u *fsm.Unit) error { return s.n.Forwarder.DoAt(s.group, u) }
 
+// Replica returns this node's replica of the shard, or nil.
+func (s shardOf) Replica() *store.Group { return s.n.Groups()[s.group] }
+
+// CatchUp waits until that replica has applied all acknowledged writes.
+func (s shardOf) CatchUp() error { return s.n.Forwarder.Of(s.group).CatchUp() }
+
 // sharedOptions returns the options common to all shards, for state machines that belong to none.
 func (n *Node) sharedOptions() store.GroupOptions {
 	o := store.GroupOptions{Machine: fsm.Options{Databases: n.core.Options.Databases}}

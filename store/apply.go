@@ -44,16 +44,19 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	// If this replica proposed the entry, find the batches of its clients.
 	var units []*fsm.Unit
 	var b *proposal
-	if i := slices.IndexFunc(g.pending, func(b *proposal) bool { return b.isEntry(l.Data) }); i >= 0 {
+	data := fsm.Effective(l.Data, l.Term)
+	if i := slices.IndexFunc(g.pending, func(b *proposal) bool { return b.isEntry(data) }); i >= 0 {
 		b = g.pending[i]
-		units = b.units
+		if b.void = b.term != 0 && b.term != l.Term; !b.void {
+			units = b.units
+		}
 	}
 	g.Startup.beforeApply(l.Index)
 	g.record() // Collect the entry's effects if Redis replicas or append-only files need them.
 	// While memory is short, values that shrink stay in place, because moving them needs more.
 	g.machine.Keyspace().SetTight(headroom.Limited() && !g.ample.Load())
 	start := time.Now()
-	if err := g.machine.Apply(l.Index, l.Data, units); err != nil {
+	if err := g.machine.Apply(l.Index, data, units); err != nil {
 		g.stopApplying(err)
 		return err
 	}
@@ -77,7 +80,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	g.publish()
 	g.Eviction.account(g.machine)
 	g.Participant.applied(g.machine)
-	if units != nil {
+	if b != nil {
 		b.applied = true
 		if g.Serving() == 0 {
 			// The entry's commands may have blocked after onFollower released all blocked clients.
@@ -203,6 +206,9 @@ func (g *Group) Reload() (err error) {
 // install replaces the machine with one that was just restored. The caller holds g.mu.
 func (g *Group) install(m *fsm.Machine) {
 	m.TakeOver(g.machine)
+	for _, b := range g.pending {
+		b.skipped = true
+	}
 	sealed, _ := m.Transfer.Sealed()
 	g.gate.seal(sealed)
 	g.machine, g.unusable = m, nil

@@ -73,6 +73,9 @@ func (a *Archive) Entry(index uint64) (l raft.Log, err error) {
 	if err = a.log.GetLog(index, &l); err != nil {
 		return l, fmt.Errorf("log entry %d: %w", index, err)
 	}
+	if l.Type == raft.LogCommand {
+		l.Data = fsm.Effective(l.Data, l.Term)
+	}
 	return l, nil
 }
 

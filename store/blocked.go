@@ -1,8 +1,10 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/command"
@@ -16,8 +18,8 @@ type Blocked struct {
 	primary      confirmer
 	waiters      *fsm.Waiters // survives a replacement of the machine
 	wakeProposer func()
-	sweepExpired func() // requests the deletion of expired keys that clients are blocked on
-	backoff      int    // how often maxGuardedBytes is halved; only the proposer uses it
+	sweepExpired func()       // requests the deletion of expired keys that clients are blocked on
+	backoff      atomic.Int32 // how often maxGuardedBytes is halved
 }
 
 // A confirmer proves that this replica is the primary. Replica documents the methods.
@@ -35,7 +37,7 @@ type confirmer interface {
 //
 // Once a waiter's command is in an entry, neither its timeout nor a disconnection withdraws it.
 // That is equivalent to a connection that breaks after the command has run. When leadership ends,
-// such waiters get UNCERTAIN, and the others get MOVED or, in plain mode, UNBLOCKED.
+// such waiters share the outcome of their entry (doubt.go), and the others end as fsm.Deposed.
 
 // servePerEntry is how many waiters an entry serves at most.
 const servePerEntry = 1024
@@ -66,7 +68,7 @@ func (bl *Blocked) park(u *fsm.Unit) (bool, error) {
 		// the replica led then, and every later one finds the waiter. The exception is a push
 		// to a locked key, whose write-back may arrive after the timeout.
 		term = bl.primary.Serving()
-		return term != 0 && !bl.state.hides(u) && m.Waiting.Park(u, bl.state.now())
+		return term != 0 && cmp.Or(u.Ticket().Term, term) == term && !bl.state.hides(u) && m.Waiting.Park(u, bl.state.now())
 	})
 	if !parked {
 		return false, nil
@@ -113,7 +115,7 @@ func (bl *Blocked) confirmTerm(term uint64) error {
 // claim takes the waiters that can be served. It answers read-only commands immediately, and adds
 // the others to the entry.
 func (bl *Blocked) claim(b *proposal, now int64) {
-	if !bl.waiters.Due() {
+	if !bl.waiters.Due() || !b.serving {
 		return
 	}
 	bl.state.mu.RLock()
@@ -236,7 +238,7 @@ func (bl *Blocked) cut(b *proposal, u *fsm.Unit, from int) (n int, served []*fsm
 // claimAhead takes the waiters that an operation will serve, or reports that the entry must end
 // after it.
 func (bl *Blocked) claimAhead(b *proposal, op *fsm.Op) (served []*fsm.Unit, closes bool) {
-	if op.Cmd == nil || op.Cmd.Adds == nil || b.short {
+	if op.Cmd == nil || op.Cmd.Adds == nil || b.short || !b.serving {
 		return nil, true
 	}
 	if _, waits := b.waits[string(op.Args[1])]; waits {

@@ -84,7 +84,7 @@ func (bl *Blocked) prepare(d *draft, reqs []*request) bool {
 				hashes = append(hashes, 0) // A guard needs a key, and any will do.
 			}
 			d.addOwn(fsm.Awaited(append(hashes, d.waitHashes...)))
-			d.guard = guard{active: true, room: knob.GuardedBytes.Of(maxGuardedBytes) >> bl.backoff}
+			d.guard = guard{active: true, room: knob.GuardedBytes.Of(maxGuardedBytes) >> bl.backoff.Load()}
 		}
 	}
 	// Pipelined cross-shard scripts have their own list of keys at which to stop, to which this
@@ -121,7 +121,7 @@ func (bl *Blocked) deferRest(b *proposal) {
 		if u.Deferred == 0 {
 			continue
 		}
-		bl.backoff = min(bl.backoff+2, maxBackoff)
+		bl.backoff.Store(min(bl.backoff.Load()+2, maxBackoff))
 		if at := slices.Index(b.requests, q); at >= 0 {
 			b.requests = b.requests[:at]
 		}
@@ -133,6 +133,6 @@ func (bl *Blocked) deferRest(b *proposal) {
 		return
 	}
 	if b.guard.room <= 0 {
-		bl.backoff = max(bl.backoff-1, 0)
+		bl.backoff.Store(max(bl.backoff.Load()-1, 0))
 	}
 }

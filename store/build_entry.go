@@ -29,6 +29,12 @@ type proposal struct {
 	head     []byte // the entry's first line, which no other entry has
 	applied  bool
 
+	// For a primary that is deposed meanwhile; see doubt.go.
+	term    uint64 // the term that the entry names, or 0
+	serving bool   // the replica was serving in that term, so the waiters are of that term too
+	void    bool   // it was applied in another term, without an effect; guarded by Group.mu
+	skipped bool   // a snapshot may have replaced it; guarded by Group.mu
+
 	served  []*fsm.Unit         // the elements of units that belong to waiters
 	waits   map[string]struct{} // keys on which the entry's commands may block
 	closed  bool                // nothing may follow in the entry
@@ -86,7 +92,7 @@ func newDraft(b *proposal, dst []byte, s *preface, reqs []*request) draft {
 	}
 	d := draft{proposal: b, text: fsm.AppendHeader(dst, s.head), applied: s.head.Applied, holds: s.head.Rules.Has(rules.NamesHolds),
 		ordered: s.head.Rules.Has(rules.OrderedUnits)}
-	b.head = append([]byte(nil), d.text...)
+	b.head, b.term = append([]byte(nil), d.text...), s.head.Term
 	d.addOwn(s.clock)
 	d.addOwn(s.databases)
 	return d
@@ -134,7 +140,7 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 	reqs, decidable := g.watchesFirst(reqs)
 	s := g.preface(reqs, true)
 	b.now, b.short = s.head.Time, len(s.limits) > 0
-	b.level = s.head.Rules
+	b.level, b.serving = s.head.Rules, s.serving
 	g.Blocked.claim(b, b.now) // Puts the waiters that can be served now into b.served.
 	if len(reqs) == 0 && len(b.served) == 0 {
 		return nil, dst, nil
@@ -160,6 +166,7 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 // group itself puts in front of clients' commands.
 type preface struct {
 	head       fsm.Header
+	serving    bool     // see proposal.serving
 	clock      []fsm.Op // advances the clock by which clients' leases expire (lease_clock.go)
 	databases  []fsm.Op // database settings that replicas need
 	limits     []fsm.Op // evictions, and restrictions for the commands
@@ -175,6 +182,11 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	g.mu.RLock()
 	now = max(now, g.machine.Now())
 	s.head = fsm.Header{Rules: level, Time: now, Seed: seedFor(reqs), Origin: g.origin, Seq: g.seq, Applied: g.machine.Index(), Chain: g.machine.Chain()}
+	if s.serving = true; level.Has(rules.Tickets) {
+		serving := g.Serving()
+		s.head.Term = g.termFor(reqs, serving)
+		s.serving = s.head.Term == serving
+	}
 	g.breakExpired(reqs, now)
 	if exact {
 		s.limits, s.alone = g.Eviction.makeRoom(reqs, now)
@@ -277,10 +289,8 @@ func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 		n, served := g.Blocked.cut(d.proposal, u, from)
 		more = n < len(u.Ops)
 		if from > 0 || more {
-			u = u.Part(u.Ops[from:n]...)
-			u.Reply, u.Flushed = q.unit.Reply, q.unit.Flushed // The parts run one after another.
-			if !more {
-				u.Waiter, q.rest = q.unit.Waiter, u
+			if u = u.Section(from, n); !more {
+				q.rest = u
 			}
 		}
 		d.served = append(d.served, served...)

@@ -96,25 +96,8 @@ func (g *Group) launch(reqs []*request, growth int64) {
 	f.last = b.began
 	wait := g.startApply(entry)
 	g.wg.Go(func() { // Ends when Raft answers, which Replica.Close waits for.
-		_, err := wait()
-		took, err := g.settle(b, err)
-		switch {
-		case err == errLeft: // Its clients were already answered; see stuck.go.
-		case err == ErrNotLeader && g.Leading():
-			// A leadership transfer is in progress, and may fail. Resubmitting the entry could put
-			// it after later ones, so its requests get a new one, which Group.apply retries.
-			for _, q := range reqs {
-				q.alone = true
-			}
-			g.queue.putBack(reqs)
-		default:
-			if err == nil {
-				f.took.add(took)
-				// These clients may send more soon. The next entry waits briefly for them, so that
-				// the first does not get an entry to itself.
-				g.queue.expect(len(reqs), min(f.took.get()-g.distance(), g.opt.Gather))
-			}
-			g.answer(b, err)
+		if _, err := wait(); !g.doubts(b, err) {
+			g.land(b, err)
 		}
 		f.growth.Add(-growth)
 		f.captured.Add(-captured)
@@ -122,4 +105,27 @@ func (g *Group) launch(reqs []*request, growth int64) {
 		f.entries.Add(-1)
 		wakeUp(f.landed)
 	})
+}
+
+// land ends the requests of an independent entry that Raft has answered with err.
+func (g *Group) land(b *proposal, err error) {
+	took, err := g.settle(b, err)
+	switch {
+	case err == errLeft: // Its clients were already answered; see stuck.go.
+	case err == ErrNotLeader && g.Leading():
+		// A leadership transfer is in progress, and may fail. Resubmitting the entry could put
+		// it after later ones, so its requests get a new one, which Group.apply retries.
+		for _, q := range b.requests {
+			q.alone = true
+		}
+		g.queue.putBack(b.requests)
+	default:
+		if err == nil {
+			g.flight.took.add(took)
+			// These clients may send more soon. The next entry waits briefly for them, so that
+			// the first does not get an entry to itself.
+			g.queue.expect(len(b.requests), min(g.flight.took.get()-g.distance(), g.opt.Gather))
+		}
+		g.answer(b, err)
+	}
 }

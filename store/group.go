@@ -177,6 +177,7 @@ type Group struct {
 	closeErr error // result of the first Close
 
 	// The parts. newGroup shows what each one depends on.
+	Receipts   *fsm.Receipts
 	Region     Region
 	Eviction   Eviction
 	Snapshots  Snapshots

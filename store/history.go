@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/descriptors"
 )
 
@@ -72,7 +73,7 @@ func (h History) Entry(index uint64) (term uint64, data []byte, err error) {
 	if l.Type != raft.LogCommand {
 		return l.Term, nil, nil
 	}
-	return l.Term, l.Data, nil
+	return l.Term, fsm.Effective(l.Data, l.Term), nil
 }
 
 // Save starts a snapshot. It returns ErrSaving if one is in progress.

@@ -23,7 +23,7 @@ type proposer interface {
 func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g := &Group{
 		opt: o, log: o.Replica.Logger, latency: o.Latency,
-		origin: newOrigin(), stopped: make(chan struct{}), captureNews: wakeChannel(),
+		origin: newOrigin(), stopped: make(chan struct{}), captureNews: wakeChannel(), Receipts: machine.Receipts(),
 	}
 	g.shardState = shardState{
 		machine: machine, machineOptions: o.Machine, stats: machine.Stats,

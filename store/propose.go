@@ -36,13 +36,12 @@ type request struct {
 	position *queuePosition // nil for an ordinary request
 }
 
-// answer completes the request. If part of it has been executed, an error becomes ErrUncertain, unless
-// the rest has been waiting for a backlog. A client's batch then ends early, and its session sends the
-// rest again, so that a planned handover leaves no outcome unknown.
+// answer completes the request. If only a part of a client's batch has been executed, the batch ends
+// there, and its session sends the rest again. Other senders get ErrUncertain.
 func (q *request) answer(err error) {
 	switch {
 	case err == nil || q.from == 0:
-	case q.delayed && q.unit.Client != 0 && !errors.Is(err, ErrUncertain):
+	case q.unit.Client != 0 && !errors.Is(err, ErrUncertain):
 		q.unit.EndAt(q.from)
 		q.unit.Index, err = q.index, nil
 	default:
@@ -149,10 +148,14 @@ func (b *proposal) continueCut(reqs []*request) []*request {
 }
 
 // commit proposes an entry and answers its batches. It returns how long that took,
-// and the error that the batches got.
+// and the error that the batches got, or ErrUncertain if they are answered later.
 func (g *Group) commit(b *proposal, entry []byte) (time.Duration, error) {
 	g.register(b, entry)
-	took, err := g.settle(b, g.apply(entry))
+	err := g.apply(entry)
+	if g.doubts(b, err) {
+		return time.Since(b.began), err
+	}
+	took, err := g.settle(b, err)
 	if err != errLeft {
 		g.answer(b, err)
 	}
@@ -177,6 +180,8 @@ func (g *Group) settle(b *proposal, err error) (time.Duration, error) {
 		g.left--
 		g.sizeEstimate.stuck.Store(g.left > 0)
 		err = errLeft
+	case b.void:
+		err = ErrNotLeader
 	case b.applied:
 		err = nil // it was applied, so it is committed despite any error from the library
 	case err == nil:

@@ -73,7 +73,7 @@ func (w *Witness) applyTo(m *fsm.Machine, index uint64, loading *Loading) error 
 	if err := w.logs.GetLog(index, &l); err != nil || l.Type != raft.LogCommand || index <= m.Index() {
 		return err
 	}
-	return m.Apply(index, l.Data, nil)
+	return m.Apply(index, fsm.Effective(l.Data, l.Term), nil)
 }
 
 // adopt installs a preloaded state in a group that is being opened, unless the primary has sent a

@@ -49,6 +49,9 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	end, reply, err := w.TakeResult()
 	// A client that is still connected sees fsm.Left only if its command was withdrawn.
 	for end == fsm.Left || g.OutlivesLeader() && unserved(&op, w, end, err) && !s.retired.Load() {
+		if args := w.Args(); args != nil {
+			op.Args = args // The wait continues, so "$" keeps its meaning.
+		}
 		if refusal := s.reauthorize(&op); refusal != "" {
 			s.rejectBlocked(&op, refusal)
 			return

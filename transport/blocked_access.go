@@ -29,7 +29,8 @@ import (
 //
 // Only the shard knows whether a stream belongs to a capture, which reveals changes of other keys,
 // so stream readers carry their rules (fsm.RunAs). If these are outdated, XREADGROUP is withdrawn
-// and sent again. XREAD stays, because a second attempt with the ID "$" could skip entries.
+// and sent again. XREAD stays, because below rules.Tickets a second attempt with the ID "$" could
+// skip entries.
 
 // withdrawTimeout limits how long a change of users waits for blocked commands to end.
 const withdrawTimeout = 500 * time.Millisecond

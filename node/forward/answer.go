@@ -1,11 +1,15 @@
 package forward
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -18,6 +22,7 @@ import (
 //	uvarint  errors, index, timeout, slot, ran, missing, rest, number, noticeMark
 //	uvarint  length of the notifications, followed by them
 //	uvarint  length of the results, followed by them (only with answerResults)
+//	uvarint  number of arguments, and each with its length (only with answerArgs)
 //	         replies, up to the end
 type answer struct {
 	err error // One of answerErrors.
@@ -29,6 +34,9 @@ type answer struct {
 	waits   bool // The last command has blocked, with this timeout and in this slot.
 	timeout int64
 	slot    int
+	args    [][]byte // See fsm.Waiter.Args. Nil if they are unchanged, or below rules.Tickets.
+
+	recovered bool // This node has taken the answer from its log. A wait has then ended.
 
 	ran, missing int // See fsm.Unit.Ran and Missing.
 
@@ -49,12 +57,13 @@ const (
 	answerFlushed = 1 << iota
 	answerWaits
 	answerResults
+	answerArgs
 	answerOutcome = 4 // The outcome is shifted left by this many bits.
 )
 
 // answerErrors lists the errors that can be sent to another node. The index is the wire code.
 var answerErrors = []error{nil, store.ErrUncertain, store.ErrNotLeader, store.ErrNoQuorum, store.ErrOverloaded,
-	store.ErrNoSpace, store.ErrTooLarge, store.ErrLoading, store.ErrClosed, store.ErrWatched, store.ErrUnserved, store.ErrLent, store.ErrAbandoned}
+	store.ErrNoSpace, store.ErrTooLarge, store.ErrLoading, store.ErrClosed, store.ErrWatched, store.ErrUnserved, store.ErrLent, store.ErrAbandoned, errOtherTerm}
 
 // codeOf returns the wire code of err. An unlisted error becomes store.ErrUncertain.
 func codeOf(err error) byte {
@@ -84,6 +93,9 @@ func (a answer) append(dst []byte) []byte {
 	if a.results != nil {
 		flags |= answerResults
 	}
+	if a.args != nil {
+		flags |= answerArgs
+	}
 	dst = append(dst, codeOf(a.err), flags|byte(a.outcome)<<answerOutcome)
 	for _, n := range []uint64{uint64(a.errors), a.index, uint64(a.timeout), uint64(a.slot),
 		uint64(a.ran), uint64(a.missing), a.rest, a.number, a.noticeMark, uint64(len(a.notifications))} {
@@ -91,6 +103,12 @@ func (a answer) append(dst []byte) []byte {
 	}
 	if dst = append(dst, a.notifications...); a.results != nil {
 		dst = wire.AppendBytes(dst, a.results)
+	}
+	if a.args != nil {
+		dst = binary.AppendUvarint(dst, uint64(len(a.args)))
+		for _, arg := range a.args {
+			dst = wire.AppendBytes(dst, arg)
+		}
 	}
 	return append(dst, a.replies...)
 }
@@ -104,7 +122,7 @@ func parseAnswer(b []byte) (a answer, err error) {
 		return a, err
 	}
 	a.flushed, a.waits, a.outcome = b[1]&answerFlushed != 0, b[1]&answerWaits != 0, fsm.Outcome(b[1]>>answerOutcome)
-	hasResults := b[1]&answerResults != 0
+	hasResults, hasArgs := b[1]&answerResults != 0, b[1]&answerArgs != 0
 	b = b[2:]
 	var numbers [10]uint64
 	for i := range numbers {
@@ -120,13 +138,49 @@ func parseAnswer(b []byte) (a answer, err error) {
 	if numbers[9] > uint64(len(b)) {
 		return a, fmt.Errorf("%w: truncated response", fsm.ErrForward)
 	}
-	a.notifications, a.replies = b[:numbers[9]], b[numbers[9]:]
-	if hasResults {
-		r := wire.Reader{Rest: a.replies}
-		if a.results = r.Bytes(); r.Bad {
-			return a, fmt.Errorf("%w: truncated response", fsm.ErrForward)
+	r := wire.Reader{Rest: b[numbers[9]:]}
+	if a.notifications = b[:numbers[9]]; hasResults {
+		a.results = r.Bytes()
+	}
+	if hasArgs {
+		for range r.Count() {
+			a.args = append(a.args, bytes.Clone(r.Bytes())) // A long wait must not retain the replies.
 		}
-		a.replies = r.Rest
+	}
+	if a.replies = r.Rest; r.Bad {
+		return a, fmt.Errorf("%w: truncated response", fsm.ErrForward)
 	}
 	return a, nil
+}
+
+// answerOf returns the answer of a batch that has run on this node, without its part for CLIENT TRACKING.
+func (f *Group) answerOf(u *fsm.Unit) answer {
+	u.PackReplies()
+	a := answer{replies: u.Reply.Buf, errors: u.Reply.Errors, index: u.Index, flushed: *u.Flushed, ran: u.Ran, missing: u.Missing,
+		outcome: u.Outcome()}
+	if u.ReadsResults() {
+		a.results = u.AppendResults(nil)
+	}
+	if w := u.Waiter; w != nil && w.Blocked() {
+		a.waits, a.timeout, a.slot = true, w.Timeout(), w.Slot()
+		if f.fw.n.Map().Level.Has(rules.Tickets) && !slices.EqualFunc(w.Args(), u.Ops[len(u.Ops)-1].Args, bytes.Equal) {
+			a.args = w.Args()
+		}
+	}
+	return a
+}
+
+// copyTo gives the answer to the batch of this node's session.
+func (a *answer) copyTo(u *fsm.Unit) error {
+	if a.ran < 0 || a.ran > len(u.Ops) || !u.TakeResults(a.results, a.replies) || !u.TakeReplies(a.replies) {
+		return store.ErrUncertain
+	}
+	u.EndAt(cmp.Or(a.ran, len(u.Ops)))
+	u.NeedMemory(a.missing)
+	u.SetOutcome(a.outcome)
+	u.Reply.Errors += a.errors
+	if u.Index = a.index; a.flushed && u.Flushed != nil {
+		*u.Flushed = true
+	}
+	return nil
 }

@@ -98,7 +98,8 @@ type Forwarder struct {
 
 	changeover changeover
 
-	next         atomic.Uint64 // The last number assigned to a watch or wait.
+	next         atomic.Uint64 // The last number assigned to a watch or a forwarded batch.
+	lowest       uint64        // Its initial value.
 	inFlight     chan struct{} // Semaphore for forwarded batches; see maxForwarded.
 	renewals     chan struct{} // Semaphore; see maxRenewals.
 	reads        chan struct{} // Semaphore; see extraReads.
@@ -115,7 +116,8 @@ type Forwarder struct {
 func New(n Node, o Options) *Forwarder {
 	fw := &Forwarder{n: n, opt: o, inFlight: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: replyLimit}}
 	fw.renewals, fw.reads = make(chan struct{}, maxRenewals), make(chan struct{}, extraReads)
-	fw.next.Store(rand.Uint64() >> 2) // Primaries may still hold the numbers of an earlier process.
+	fw.lowest = rand.Uint64() >> 2 // Primaries and logs may still have the numbers of an earlier process.
+	fw.next.Store(fw.lowest)
 	fw.first = newGroup(fw, First)
 	fw.shards = newShards(fw)
 	return fw
@@ -134,12 +136,15 @@ type Group struct {
 	watches map[*fsm.Watch]remoteWatch // Local sessions' watches at other nodes.
 	waits   map[uint64]*remoteWait     // Local sessions' blocked commands at other nodes.
 	guarded bool                       // guardWaits is running.
+	doubted bool                       // settleWaits is running.
 	slow    atomic.Int32               // Counts forwarded batches older than slowAfter.
 
 	subscribers   subscribers        // Nodes to which this primary sends invalidations.
 	invalidations invalidationStream // Invalidations received from the primary.
 	serving       serving            // State kept for other nodes' sessions.
 	watched       watched            // Keys that local sessions watch.
+	settling      settling           // For local sessions' writes whose answer is lost.
+	admitted      admitted           // Other nodes' tickets at this primary.
 
 	handlersOnce sync.Once
 	handlers     map[byte]service // see services
@@ -440,87 +445,102 @@ func (f *Group) CatchUp() error {
 
 // forward runs a batch at another node and copies the results into u. It makes one attempt.
 //
-// The request carries two numbers, either of which may be 0. number identifies the wait of a
-// command that may block, so that the primary can send its result later. subscription identifies
-// this node's subscription to the primary's invalidations for CLIENT TRACKING.
+// The request carries two numbers. The first identifies the attempt, so that the primary can send the
+// result of a blocked command later. The second identifies this node's subscription to the primary's
+// invalidations for CLIENT TRACKING, or is 0.
 func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	if u.Tracked() {
 		if err := f.subscribe(to, subscriptionTTL/2); err != nil {
 			return err
 		}
 	}
-	var w *remoteWait
-	number := uint64(0)
-	subscription := f.invalidations.numberFor(to.ID)
-	if u.Waiter != nil {
-		number, w = f.registerWait(to.ID, subscription, u)
-	}
-	svc, req := SvcUnit, []byte(nil)
-	if u.Held != 0 {
-		svc, req = SvcHeldUnit, binary.BigEndian.AppendUint64(nil, u.Held)
-	}
-	req = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(req, number), subscription)
-	req = fsm.AppendForward(req, u, func(w *fsm.Watch) (uint64, bool) { return f.held(to.ID, w) })
 	leave := f.enter(u)
 	defer leave()
-	b, err := f.callMonitored(to, svc, req, u.Abandoned)
-	var a answer
+	number, subscription := f.fw.next.Add(1), f.invalidations.numberFor(to.ID)
+	req := make([]byte, 16, 128) // For the ticket's term and the lock on all keys.
+	binary.BigEndian.PutUint64(req[8:], u.Held)
+	req = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(req, number), subscription)
+	req = fsm.AppendForward(req, u, func(w *fsm.Watch) (uint64, bool) { return f.held(to.ID, w) })
+	t := f.issue(to, number, u, req[32:])
+	var w *remoteWait
+	if u.Waiter != nil {
+		w = f.registerWait(number, to.ID, subscription, u, t)
+	}
+	a, err := f.exchange(to, req, u, t)
+	if err == errOtherTerm { // The ticket now has the term that the primary has reported.
+		if a, err = f.exchange(to, req, u, t); err == errOtherTerm {
+			err = store.ErrNotLeader
+		}
+	}
+	if errors.Is(err, store.ErrUncertain) {
+		a, err = f.recoverAnswer(t, u)
+	}
 	if err == nil {
-		a, err = parseAnswer(b)
-	} else {
-		err = forwardError(err)
+		// Invalidations that precede the replies must be processed first.
+		f.deliverUpTo(subscription, a.noticeMark, a.notifications, u)
+		err = a.copyTo(u)
 	}
-	if err == nil && a.rest > 0 { // Large replies arrive in chunks.
-		a.replies, err = f.fetchRest(to, a)
-		if errors.Is(err, store.ErrNoMemory) && u.Held != 0 && u.Borrowed() == nil && len(u.Ops) == 1 {
-			// The batch has run, but its reply does not fit into memory. Fail only the reply,
-			// because the other parts of its transaction must still run.
-			dropped := newReply(u.Reply.Proto)
-			u.Ops[0].DropReply(dropped, 0)
-			a.replies, a.errors, err = dropped.Buf, 1, nil
-		} else if err != nil && u.Writes() {
-			err = store.ErrUncertain
-		}
-	}
-	if err != nil || !a.waits {
-		f.unregisterWait(number)
-	}
-	if err != nil {
-		if number != 0 && errors.Is(err, store.ErrUncertain) {
-			f.endWait(to, number, fsm.Left) // The command may have blocked there.
-		}
-		return err
-	}
-	// Invalidations that precede the replies must be processed first.
-	f.deliverUpTo(subscription, a.noticeMark, a.notifications, u)
-	if a.ran < 0 || a.ran > len(u.Ops) || !u.TakeResults(a.results, a.replies) || !u.TakeReplies(a.replies) {
-		return store.ErrUncertain
-	}
-	u.EndAt(cmp.Or(a.ran, len(u.Ops)))
-	u.NeedMemory(a.missing)
-	u.SetOutcome(a.outcome)
-	u.Reply.Errors += a.errors
-	u.Index = a.index
-	if a.flushed && u.Flushed != nil {
-		*u.Flushed = true
-	}
-	if a.waits {
+	if err == nil && a.waits && w != nil {
 		f.beginWait(number, w, u.Waiter, a, func(e fsm.End) {
 			f.fw.n.Spawn(func() { f.endWait(to, number, e) })
 		})
+		return nil
 	}
-	return nil
+	if t.close(); w != nil {
+		if f.unregisterWait(number); errors.Is(err, store.ErrUncertain) {
+			f.endWait(to, number, fsm.Left) // The command may have blocked there.
+		}
+	}
+	return err
+}
+
+// exchange sends the request that forward has built for u, and returns the complete answer. t is its
+// ticket, or nil.
+func (f *Group) exchange(to *slots.Node, req []byte, u *fsm.Unit, t *ticket) (a answer, err error) {
+	svc, giveUp := svcTicketUnit, u.Abandoned
+	switch {
+	case t != nil:
+		binary.BigEndian.PutUint64(req, t.Term)
+		sent, abandoned := *t, u.Abandoned // The function may outlive the call.
+		giveUp = func() bool { return abandoned != nil && abandoned() || sent.superseded() }
+	case u.Held != 0:
+		svc, req = SvcHeldUnit, req[8:]
+	default:
+		svc, req = SvcUnit, req[16:]
+	}
+	b, err := f.callMonitored(to, svc, req, giveUp)
+	if err != nil {
+		return a, forwardError(err)
+	}
+	if a, err = parseAnswer(b); err == errOtherTerm && t != nil && len(b) == 9 {
+		t.Term = binary.BigEndian.Uint64(b[1:])
+		f.settling.primary.Store(&primaryTerm{to.ID, t.Term})
+	}
+	if err != nil || a.rest == 0 {
+		return a, err
+	}
+	a.replies, err = f.fetchRest(to, a) // Large replies arrive in chunks.
+	if errors.Is(err, store.ErrNoMemory) && u.Held != 0 && u.Borrowed() == nil && len(u.Ops) == 1 {
+		// The batch has run, but its reply does not fit into memory. Fail only the reply,
+		// because the other parts of its transaction must still run.
+		dropped := newReply(u.Reply.Proto)
+		u.Ops[0].DropReply(dropped, 0)
+		a.replies, a.errors, err = dropped.Buf, 1, nil
+	} else if err != nil && u.Writes() {
+		err = store.ErrUncertain
+	}
+	return a, err
 }
 
 // callMonitored sends a batch to another node. After slowAfter, it counts the call in f.slow and
-// starts polling abandoned. If the client has disconnected, it cancels the call, so that the other
-// node does not start the batch.
-func (f *Group) callMonitored(to *slots.Node, svc byte, req []byte, abandoned func() bool) ([]byte, error) {
+// starts polling giveUp, which may be nil. If that returns true, it cancels the call, so that the
+// other node does not start the batch.
+func (f *Group) callMonitored(to *slots.Node, svc byte, req []byte, giveUp func() bool) ([]byte, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var watch func()
 	watch = func() {
-		if abandoned() {
+		if giveUp() {
 			cancel()
 		} else if ctx.Err() == nil {
 			time.AfterFunc(knob.SlowCall.Time(slowAfter), watch) // ends with the call
@@ -528,7 +548,7 @@ func (f *Group) callMonitored(to *slots.Node, svc byte, req []byte, abandoned fu
 	}
 	long := time.AfterFunc(knob.SlowCall.Time(slowAfter), func() {
 		f.slow.Add(1)
-		if abandoned != nil {
+		if giveUp != nil {
 			watch()
 		}
 	})

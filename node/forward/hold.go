@@ -111,7 +111,7 @@ func (f *Group) serveHeldUnit(ctx context.Context, from string, req []byte) ([]b
 	if len(req) < 8 {
 		return nil, fsm.ErrForward
 	}
-	return f.runUnit(ctx, from, req[8:], binary.BigEndian.Uint64(req))
+	return f.runUnit(ctx, from, req[8:], binary.BigEndian.Uint64(req), fsm.BatchTicket{})
 }
 
 // askHold takes the lock at the shard's primary. at is that primary, or nil for this node.

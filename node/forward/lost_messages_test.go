@@ -137,7 +137,8 @@ func TestCleanUpDuringScript(t *testing.T) {
 func TestEarlyResultSurvivesDisconnect(t *testing.T) {
 	f, u := newGroup(&Forwarder{}, First), unit("BLPOP", "jobs", "0")
 	u.Waiter = &fsm.Waiter{Wake: func() {}}
-	number, w := f.registerWait("primary", 0, u)
+	const number = 1
+	w := f.registerWait(number, "primary", 0, u, nil)
 	f.finishWait(number, &waitEnd{end: fsm.Served, reply: []byte("+job\r\n")})
 	f.endWaitsAt("primary")
 	f.beginWait(number, w, u.Waiter, answer{}, func(fsm.End) {})

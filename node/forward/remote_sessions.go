@@ -81,8 +81,8 @@ func (s *serving) dropWait(of remoteID) {
 	delete(s.waits, of)
 }
 
-// dropNode unregisters and returns the watches and blocked commands of a disconnected node.
-func (s *serving) dropNode(id string) (watches []*fsm.Watch, waits []*fsm.Waiter) {
+// dropNode ends the blocked commands of a disconnected node, and unregisters and returns its watches.
+func (s *serving) dropNode(id string) (watches []*fsm.Watch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for of, w := range s.watches {
@@ -93,11 +93,22 @@ func (s *serving) dropNode(id string) (watches []*fsm.Watch, waits []*fsm.Waiter
 	}
 	for of, w := range s.waits {
 		if of.node == id {
-			waits = append(waits, w)
+			w.End(fsm.Left) // Under the lock, so that endWaits cannot miss a wait that is still open.
 			delete(s.waits, of)
 		}
 	}
-	return watches, waits
+	return watches
+}
+
+// endWaits ends a node's blocked commands that have one of the numbers, so that it sends them again.
+func (s *serving) endWaits(node string, numbers span) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for of, w := range s.waits {
+		if of.node == node && numbers.has(of.number) {
+			w.End(fsm.Deposed)
+		}
+	}
 }
 
 // remoteID identifies a watch or blocked command by its session's node and the number assigned

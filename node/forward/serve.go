@@ -83,7 +83,8 @@ func (f *Group) services() map[byte]service {
 	f.handlersOnce.Do(func() {
 		f.handlers = map[byte]service{SvcUnit: f.serveUnit, SvcEndWait: f.serveEndWait, SvcWaitEnded: f.serveWaitEnded, SvcWatch: f.serveWatch, SvcUnwatch: f.serveUnwatch,
 			SvcAcked: f.serveAcked, SvcReadIndex: f.serveReadIndex, SvcRest: f.serveRest, SvcSubscribe: f.serveSubscribe, SvcRoom: f.serveRoom,
-			SvcHold: f.serveHold, SvcHeldUnit: f.serveHeldUnit, SvcLetGo: f.serveLetGo, SvcDelivered: f.serveDelivered, SvcOrphans: f.serveOrphans}
+			SvcHold: f.serveHold, SvcHeldUnit: f.serveHeldUnit, SvcLetGo: f.serveLetGo, SvcDelivered: f.serveDelivered, SvcOrphans: f.serveOrphans,
+			svcTicketUnit: f.serveTicketUnit, svcSettle: f.serveSettle}
 	})
 	return f.handlers
 }
@@ -137,11 +138,8 @@ func (fw *Forwarder) Lost(id string) {
 func (f *Group) lost(id string) {
 	f.endHold(id)
 	f.endWaitsAt(id)
-	watches, waits := f.serving.dropNode(id)
+	watches := f.serving.dropNode(id)
 	f.serving.large.Drop(id)
-	for _, w := range waits {
-		w.End(fsm.Left)
-	}
 	if g := f.replica(); g != nil && len(watches) > 0 {
 		f.fw.n.Spawn(func() {
 			for _, w := range watches {
@@ -161,13 +159,25 @@ func (f *Group) leading() (*store.Group, error) {
 
 // serveUnit implements SvcUnit.
 func (f *Group) serveUnit(ctx context.Context, from string, req []byte) ([]byte, error) {
-	return f.runUnit(ctx, from, req, 0)
+	return f.runUnit(ctx, from, req, 0, fsm.BatchTicket{})
+}
+
+// parseUnit decodes a forwarded batch, and computes the slots of its operations. The other arguments are
+// those of fsm.ParseForward.
+func (f *Group) parseUnit(b []byte, held func(uint64) *fsm.Watch, notes *fsm.Notification) (*fsm.Unit, error) {
+	u, err := fsm.ParseForward(b, fsm.MostDatabases, held, notes)
+	if err == nil && f.fw.n.Map().Sharded() {
+		for i := range u.Ops {
+			Locate(&u.Ops[i])
+		}
+	}
+	return u, err
 }
 
 // runUnit runs a forwarded batch, and returns the encoded answer. held is the number of its lock on
 // all keys, or 0. If the last command blocks, the answer says so, and reportWait sends its reply
 // later.
-func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint64) ([]byte, error) {
+func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint64, t fsm.BatchTicket) ([]byte, error) {
 	if len(req) < 16 {
 		return nil, fsm.ErrForward
 	}
@@ -185,23 +195,20 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 		return answer{err: err}.append(nil), nil
 	}
 	s := &f.serving
-	u, err := fsm.ParseForward(req[16:], fsm.MostDatabases, func(number uint64) *fsm.Watch { return s.watch(remoteID{from, number}) }, notified)
+	u, err := f.parseUnit(req[16:], func(number uint64) *fsm.Watch { return s.watch(remoteID{from, number}) }, notified)
 	if err != nil {
 		return nil, err
 	}
-	// Compute each operation's slots, and whether a script is worth trying as a read, which needs
-	// no log entry. Only the primary knows which scripts write.
-	sharded := f.fw.n.Map().Sharded()
+	// Decide whether a script is worth trying as a read, which needs no log entry. Only the primary
+	// knows which scripts write.
 	for i := range u.Ops {
-		if sharded {
-			Locate(&u.Ops[i])
-		}
 		if op := &u.Ops[i]; op.Cmd != nil && op.Cmd.RunsScript() {
 			op.Try = g.WorthTrying(op.Cmd, op.Args)
 		}
 	}
 	var flushed bool
 	u.Flushed, u.Held = &flushed, held
+	u.SetTicket(t)
 	u.Abandoned = func() bool { return ctx.Err() != nil }
 	// The meter charges the replies to that node's memory budget until they have been sent.
 	meter := f.fw.replies.meter(from, u, f.fw.n.Map().Level)
@@ -235,12 +242,8 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	if u.Measure > 0 && !u.Scripts() {
 		u.NeedMemory(meter.Wanted()) // The session waits for that much memory, and repeats the reads.
 	}
-	u.PackReplies()
-	a := answer{replies: u.Reply.Buf, errors: u.Reply.Errors, index: u.Index, flushed: flushed, ran: u.Ran, missing: u.Missing,
-		noticeMark: sub.noticeMark(), notifications: notified.Take(), outcome: u.Outcome()}
-	if u.ReadsResults() {
-		a.results = u.AppendResults(nil)
-	}
+	a := f.answerOf(u)
+	a.noticeMark, a.notifications = sub.noticeMark(), notified.Take()
 	// Of long replies, the answer has only the beginning. The node fetches the rest with SvcRest.
 	if err := s.keepRest(from, &a, f.fw.replies.of(from)); err != nil {
 		if u.Writes() {
@@ -248,8 +251,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 		}
 		return answer{err: err}.append(nil), nil
 	}
-	if w != nil && w.Blocked() {
-		a.waits, a.timeout, a.slot = true, w.Timeout(), w.Slot()
+	if a.waits {
 		// One goroutine ends the waits that their nodes have forgotten. Start it if necessary.
 		if s.keepWait(of, w) {
 			f.fw.n.Spawn(f.endOrphans)

@@ -133,12 +133,13 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
 	what.Op.Before = w.Before
 	if l.n.Map().Level.Has(rules.OneWait) {
 		b.place = &fsm.Place{At: time.Now().UnixMilli(), Client: w.Client, Turn: b.call,
-			Op: &fsm.Op{Cmd: what.Op.Cmd, Args: what.Op.Args, DB: what.Op.DB, Slot: -1}}
+			Cmd: what.Op.Cmd, Args: what.Op.Args, DB: what.Op.DB}
 		// A client that counts as blocked should already have its place. run repeats a failed attempt.
 		_ = b.lineUp()
 	} else {
 		b.enterLegacy()
 	}
+	w.SetArgs(what.Op.Args)
 	w.Elsewhere(int(hashslot.Of(what.Keys[0])), what.Timeout, func(e fsm.End) { offer(b.endRequest, e) })
 	// Owned by Node. It stops when the command was served, its session ends the wait, or n.Stopping() closes; Close waits.
 	if !l.n.Spawn(b.run) {

@@ -119,8 +119,8 @@ func (l *Coordinator) lookOnce(meter *budget.Meter, parts []part, touched func()
 		if place != nil {
 			how |= lookHasPlace
 		}
-		if place != nil && place.Op != nil {
-			how, asking = how|lookHasCommand, &part{asked: []fsm.Op{*place.Op}, proto: 2}
+		if place != nil && place.Cmd != nil {
+			how, asking = how|lookHasCommand, &part{asked: []fsm.Op{{Cmd: place.Cmd, Args: place.Args, DB: place.DB, Slot: -1}}, proto: 2}
 		}
 		req := appendKeys(appendGroup(append(appendNumber(nil, k.number), how), k.group), parts[i].keys)
 		if place != nil {
@@ -406,7 +406,8 @@ func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader)
 		return nil, err
 	}
 	if how&lookHasCommand != 0 && place != nil && asked != nil {
-		place.Op, asked = &asked.Ops[0], nil
+		op := &asked.Ops[0]
+		place.Cmd, place.Args, place.DB, asked = op.Cmd, op.Args, op.DB, nil
 	}
 	g := l.n.Led(group)
 	if g == nil {

@@ -17,8 +17,8 @@ import (
 //
 // This file makes the client wait for such a write-back (fsm/lending_commands.go), and for all
 // write-backs of a transaction that changes all keys, such as FLUSHALL. Whichever node is the
-// participant's primary by then sends the replies to the client's node. They are not stored, so
-// they are lost if that primary fails at this moment, as with any other write.
+// participant's primary by then sends the replies to the client's node. If that message is lost,
+// the node takes them from its own replica of the participant, if it has one (fsm/receipt.go).
 //
 // Transactions that need the same keys share their locks and commit together. They are the members
 // of a batch, and each has an fsm.Unit with its commands and its reply.
@@ -55,6 +55,7 @@ type inbox struct {
 	delegation *fsm.Delegation // It may be nil.
 	arrivals   chan completion
 	heard      []uint32
+	receipts   map[uint32]*writeBackReceipt // By participant.
 	gaveUp     bool
 }
 
@@ -69,6 +70,7 @@ func (l *Coordinator) runDelegating(r *prepared, units []*fsm.Unit) ([]fsm.Outco
 	in.arrivals = make(chan completion, 2*len(r.loans))
 	l.completions.Store(r.tx.ID, in.arrivals)
 	defer l.completions.Delete(r.tx.ID)
+	defer l.expectWriteBacks(&in)()
 	marks, starts := make([]fsm.ReplyMark, len(units)), make([]int, len(units))
 	for i, u := range units {
 		marks[i], starts[i] = u.Mark(), len(u.Reply.Buf)
@@ -134,9 +136,7 @@ func (l *Coordinator) await(in *inbox, lo *fsm.Loan, hasReplies bool) bool {
 	for locked, late := true, false; !in.gaveUp && !slices.Contains(in.heard, lo.Group); {
 		select {
 		case c := <-in.arrivals:
-			if in.heard = append(in.heard, c.shard); in.delegation != nil {
-				in.delegation.Hear(c.replies)
-			}
+			in.hear(c)
 		case <-l.n.Stopping():
 			in.gaveUp = true
 		case <-ctx.Done():
@@ -151,7 +151,14 @@ func (l *Coordinator) await(in *inbox, lo *fsm.Loan, hasReplies bool) bool {
 			if in.gaveUp = late && in.abandoned(); in.gaveUp || !locked {
 				continue
 			}
-			if locked, _ = l.isOpen(lo.Group, in.tx.ID, lo.Number); !locked {
+			_ = l.retryUntil(nil, func() (_ time.Duration, err error) { // A failure counts as no lock.
+				locked, err = l.isOpen(lo.Group, in.tx.ID, lo.Number)
+				return 0, readError(err)
+			})
+			if !locked {
+				if replies, ok := in.receipts[lo.Group].replies(); ok {
+					in.hear(completion{lo.Group, replies})
+				}
 				cancel()
 				ctx, cancel = l.completionContext(hasReplies)
 				late = true
@@ -159,6 +166,55 @@ func (l *Coordinator) await(in *inbox, lo *fsm.Loan, hasReplies bool) bool {
 		}
 	}
 	return slices.Contains(in.heard, lo.Group)
+}
+
+func (in *inbox) hear(c completion) {
+	if in.heard = append(in.heard, c.shard); in.delegation != nil {
+		in.delegation.Hear(c.replies)
+	}
+}
+
+// replicated is a Shard of which this node may have a replica.
+type replicated interface {
+	// Replica returns that replica, or nil.
+	Replica() *store.Group
+	// CatchUp waits until it has applied all acknowledged writes.
+	CatchUp() error
+}
+
+// writeBackReceipt collects the replies of a write-back at this node's replica of a participant.
+type writeBackReceipt struct {
+	*fsm.Receipt
+	replica *store.Group
+	catchUp func() error
+}
+
+// expectWriteBacks gives a transaction that has not run yet its receipts, until done is called.
+func (l *Coordinator) expectWriteBacks(in *inbox) (done func()) {
+	in.receipts = map[uint32]*writeBackReceipt{}
+	for i := range in.loans {
+		shard, ok := l.n.Shard(in.loans[i].Group).(replicated)
+		if !ok {
+			continue
+		}
+		if g := shard.Replica(); g != nil {
+			in.receipts[in.loans[i].Group] = &writeBackReceipt{g.Receipts.ExpectWriteBack(in.tx.ID), g, shard.CatchUp}
+		}
+	}
+	return func() {
+		for _, r := range in.receipts {
+			r.Close()
+		}
+	}
+}
+
+// replies returns the replies of a write-back that the participant has committed. r may be nil.
+func (r *writeBackReceipt) replies() (replies []byte, ok bool) {
+	if r == nil || r.catchUp() != nil {
+		return nil, false
+	}
+	r.replica.View(func(*fsm.Machine) { replies, _, _ = r.Served() })
+	return replies, len(replies) > 0 && replies[0] != '-' // fsm.Delegation.Hear ignores the node's ID.
 }
 
 // abandoned reports whether the clients of all members have disconnected.

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,13 +11,14 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/seeds"
 )
 
 // In each of these tests a leader is lost when the others have an entry of which it hasn't answered the client yet. They commit it. So
-// the client must hear that the outcome isn't known, and nobody may try again for it.
+// the client must get its reply or hear that the outcome isn't known, and nobody may try again for it.
 
 // unheard has node 0 hear nothing more from the others, which still hear it.
 func (c *cluster) unheard() {
@@ -45,37 +47,99 @@ func TestWriteOfUnknownOutcome(t *testing.T) {
 }
 
 // newPlain starts three nodes in plain mode.
-func newPlain(t *testing.T) *cluster {
-	c := newCluster(t, 3, seeds.New(t), func(_ int, o *node.Options) { o.Plain, o.InitialGroups = true, 1 })
+func newPlain(t *testing.T) *cluster { return newPlainAt(t, rules.Newest) }
+
+// newPlainAt is newPlain with a feature level.
+func newPlainAt(t *testing.T, level rules.Level) *cluster {
+	c := newCluster(t, 3, seeds.New(t), func(_ int, o *node.Options) {
+		o.Plain, o.InitialGroups, o.MaxLevel = true, 1, func() rules.Level { return level }
+	})
 	c.wait("all slots served", time.Minute, c.served)
 	c.wait("three nodes vote", time.Minute, func() bool { return c.nodeAt(0).Placement.Voters() == 3 })
 	return c
 }
 
-// TestForwardedOnce: a node in plain mode that has another one run a write, which ends meanwhile, doesn't have the next leader run it,
-// too.
-func TestForwardedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newPlain(t)
-		defer c.close()
-		leader := c.ledBy()
-		client := (leader + 1) % 3
-		c.members[leader].held.Store(int64(time.Second)) // it answers only when its own disk has the entry
-		replied := make(chan error, 1)
-		go func() { // ends with the answer
-			_, _, err := do(c.nodeAt(client), "INCR", "counter")
-			replied <- err
-		}()
-		time.Sleep(100 * time.Millisecond)
-		gone := c.crashing(leader)
-		err := <-replied
-		<-gone
-		reply := ""
-		c.wait("another leader answers", time.Minute, func() bool { reply = c.anywhere("GET", "counter"); return reply != "" })
-		if reply != "$1\r\n1\r\n" || !errors.Is(err, store.ErrUncertain) {
-			t.Errorf("the counter was raised once, its client got %v, and it is %q", err, reply)
+// later returns the reply or the error of a client's command that runs in the background.
+func (c *cluster) later(at int, command string) <-chan string {
+	replied := make(chan string, 1)
+	go func() { // ends with the answer
+		u := &fsm.Unit{Ops: []fsm.Op{operation(command)}, Reply: &resp.Writer{Proto: 2}, Client: 1}
+		if err := c.nodeAt(at).Forwarder.Sessions().Do(u); err != nil {
+			u.Reply.Buf = []byte(err.Error())
 		}
-	})
+		replied <- string(u.Reply.Buf)
+	}()
+	return replied
+}
+
+// TestForwardedOnce: a node in plain mode that has another one run a write, which ends meanwhile, doesn't have the next leader run it,
+// too. It finds the reply in its log if the feature level allows that.
+func TestForwardedOnce(t *testing.T) {
+	for level, want := range map[rules.Level]string{rules.Tickets - 1: store.ErrUncertain.Error(), rules.Newest: ":1\r\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newPlainAt(t, level)
+			defer c.close()
+			leader := c.ledBy()
+			c.members[leader].held.Store(int64(time.Second)) // it answers only when its own disk has the entry
+			replied := c.later((leader+1)%3, "INCR counter")
+			time.Sleep(100 * time.Millisecond)
+			gone := c.crashing(leader)
+			got := <-replied
+			<-gone
+			reply := ""
+			c.wait("another leader answers", time.Minute, func() bool { reply = c.anywhere("GET", "counter"); return reply != "" })
+			if reply != "$1\r\n1\r\n" || got != want {
+				t.Errorf("level %d: the counter was raised once, its client got %q, and it is %q", level, got, reply)
+			}
+		})
+	}
+}
+
+// TestExactAfterNetworkFaults breaks links at each point of a write's path. The write must take effect
+// once, and its client must get the reply, also if its own node is the primary and is deposed.
+func TestExactAfterNetworkFaults(t *testing.T) {
+	const outage = 3 * time.Second // Longer than an election, and shorter than a client's patience.
+	for name, fault := range map[string]func(c *cluster, primary, follower string) (undo func()){
+		"a connection is reset": func(c *cluster, primary, follower string) func() {
+			c.net.Reset(primary, follower)
+			return nil
+		},
+		"the primary is cut off": func(c *cluster, primary, _ string) func() {
+			c.net.Isolate(primary)
+			return func() { c.net.Rejoin(primary) }
+		},
+		"the primary hears nothing": func(c *cluster, primary, _ string) func() {
+			for _, m := range c.members {
+				if m.name != primary {
+					c.net.Cut(m.name, primary)
+				}
+			}
+			return func() { c.net.Rejoin(primary) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newPlain(t)
+				defer c.close()
+				c.timed()
+				for n := 1; n <= 8; n++ {
+					c.wait("all nodes are ready", time.Minute, func() bool { return c.served() && c.complete() })
+					primary, follower := c.ledBy(), (c.ledBy()+1)%3
+					replies := []<-chan string{c.later(primary, "INCR local"), c.later(follower, "INCR forwarded")}
+					time.Sleep(time.Duration(n) * (2*syncTime + 6*hopTime) / 9)
+					if undo := fault(c, c.members[primary].name, c.members[follower].name); undo != nil {
+						time.Sleep(outage)
+						undo()
+					}
+					for i, reply := range replies {
+						if got := <-reply; got != fmt.Sprintf(":%d\r\n", n) {
+							t.Fatalf("write %d of client %d got %q", n, i, got)
+						}
+					}
+				}
+			})
+		})
+	}
 }
 
 // TestPopOfUnknownOutcome: a client that waits in BLPOP, and for which an element may have been taken, isn't asked to wait elsewhere.

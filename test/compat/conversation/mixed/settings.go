@@ -63,7 +63,7 @@ func DrawSettings(r *rand.Rand, cluster bool) (s Settings) {
 	}
 	// Operators hold the level during an upgrade, so that they can roll back.
 	if r.IntN(3) == 0 {
-		s.Level = rules.Newest - pick[rules.Level](r, 1, 1, 2)
+		s.Level = rules.Newest - pick[rules.Level](r, 1, 2, 3)
 	}
 	return s
 }
