@@ -80,6 +80,8 @@ var errLinkDown = errors.New("the link to the primary is down")
 func checkHealth(ctx context.Context, a *Admin) error {
 	n, c := a.Node, a.Config.Current()
 	switch refusal := n.Replacement.Refusal(); {
+	case n.Leadership.IsLeaving():
+		return errors.New("the node is shutting down")
 	case refusal != "":
 		return errors.New(refusal)
 	case n.Startup.Loading() && !n.Forwarder.ServedElsewhere(),

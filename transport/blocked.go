@@ -49,6 +49,10 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	end, reply, err := w.TakeResult()
 	// A client that is still connected sees fsm.Left only if its command was withdrawn.
 	for end == fsm.Left || g.OutlivesLeader() && unserved(&op, w, end, err) && !s.retired.Load() {
+		if s.srv.closing.Load() {
+			s.ending = true // The command has had no effect, and its client sends it to another node.
+			return
+		}
 		if args := w.Args(); args != nil {
 			op.Args = args // The wait continues, so "$" keeps its meaning.
 		}
@@ -211,8 +215,10 @@ func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
 		switch {
 		case b.Ended():
 			return true
-		case s.killed.Load(), s.gone.Load(), s.srv.closing.Load():
+		case s.killed.Load(), s.gone.Load():
 			return false
+		case s.srv.closing.Load() && b.End(fsm.Left): // Otherwise it is being served, or waits elsewhere.
+			return true
 		case !deadline.IsZero() && !time.Now().Before(deadline):
 			if b.End(fsm.TimedOut) {
 				return true

@@ -59,6 +59,7 @@ type Server struct {
 	untidy      atomic.Bool   // DEBUG PAUSE-CRON
 	recheck     chan struct{} // capacity 1: slots may have left this node
 	closing     atomic.Bool
+	cutoff      atomic.Bool    // sessions begin no more commands; see drain.go
 	blocked     atomic.Int64   // sessions that wait for a blocking command
 	timed       atomic.Int64   // those of them that have a timeout
 	wg          sync.WaitGroup // listeners, sessions, the janitor
@@ -292,7 +293,7 @@ func (s *Server) Quiet(ctx context.Context, pause time.Duration) {
 	}
 }
 
-// Close stops accepting clients, lets running batches finish, and closes all connections. Sessions
+// Close stops accepting clients, and closes each connection after its last reply (drain.go). Sessions
 // that remain when ctx is done are killed. Close returns when all of the server's goroutines have
 // ended, so a shard must answer every batch, at the latest with an error when it is closed itself.
 func (s *Server) Close(ctx context.Context) error {
@@ -310,6 +311,7 @@ func (s *Server) Close(ctx context.Context) error {
 	for _, c := range s.sessions.all() {
 		c.conn.SetReadDeadline(time.Unix(1, 0)) // wakes those that wait for input
 	}
+	defer time.AfterFunc(cutoffAfter, s.cutOff).Stop()
 	ended := make(chan struct{})
 	go func() { // Owned by this call. Stops when all others have, reports on ended.
 		s.wg.Wait()

@@ -181,8 +181,14 @@ func (s *Session) inputLimit() int64 {
 // read waits for input. If none came, the connection has ended or is idle.
 func (s *Session) read() (came, idle bool) {
 	for {
-		gone := s.gone.Load()
-		n, err := s.in.receive(!gone)
+		wait := !s.gone.Load()
+		if s.srv.closing.Load() { // See drain.go.
+			if s.conn.SetReadDeadline(time.Time{}); s.srv.cutoff.Load() {
+				return false, false
+			}
+			wait = wait && s.in.start < len(s.in.buf)
+		}
+		n, err := s.in.receive(wait)
 		if n > 0 {
 			if s.quiet.Load() {
 				s.quiet.Store(false)
@@ -190,7 +196,7 @@ func (s *Session) read() (came, idle bool) {
 			return true, false
 		}
 		switch {
-		case s.killed.Load(), gone && err == nil:
+		case s.killed.Load(), !wait && err == nil:
 			return false, false
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			// Another goroutine has interrupted the read, such as the janitor for an idle
@@ -198,10 +204,10 @@ func (s *Session) read() (came, idle bool) {
 			s.in.shrink()
 			s.batch.unit.Ops, s.out.Buf, s.batch.side.Buf = nil, nil, nil
 			s.conn.SetReadDeadline(time.Time{})
-			if s.srv.closing.Load() || s.retired.Load() {
+			if s.retired.Load() {
 				return false, false
 			}
-			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 {
+			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 && !s.srv.closing.Load() {
 				return false, true
 			}
 		case errors.Is(err, errNoTurn): // the session or the server is closing
@@ -270,7 +276,7 @@ func (s *Session) round() bool {
 		if s.out.due() && !s.write() {
 			return false
 		}
-		if s.srv.closing.Load() || s.retired.Load() {
+		if s.srv.cutoff.Load() || s.retired.Load() {
 			s.ending = true
 		}
 		lim.unauth = s.auth.mustAuth()
@@ -362,7 +368,9 @@ func (s *Session) close() {
 	s.account()
 	s.tx.discard()
 	s.SetGuest(nil, false)
-	s.leaveAll()
+	if s.leaveAll(); s.srv.closing.Load() || s.retired.Load() {
+		s.linger()
+	}
 	s.conn.Close()
 	s.out.close()
 	s.in.release()
