@@ -22,6 +22,8 @@ var nodeDirectives = []string{
 	"port", "bind", "bind-source-addr",
 	"cluster-announce-ip", "cluster-announce-hostname", "cluster-announce-port", "cluster-announce-tls-port", "cluster-announce-bus-port",
 	"replica-announce-ip", "replica-announce-port", "replica-announced", "availability-zone",
+	// Whether its clients can reach the addresses of the other nodes.
+	"quorate-send-moving",
 	// Its behavior as a replica.
 	"replica-read-only", "replica-serve-stale-data", "replica-priority", "quorate-witness",
 	// What the Redis and Valkey servers that replicate from it can load.

@@ -176,6 +176,7 @@ type Settings struct {
 	ReadLease       int64  // ms
 	ReplicaReads    string
 	CrossSlot       string
+	SendMoving      bool
 	PipelineOrder   string
 	LogStore        string
 	GatherMax       int64 // microseconds

@@ -148,6 +148,14 @@ var ownTable = []directive{
 			"The setting applies in plain mode with one shard, when two other nodes hold the data. " +
 			"Otherwise the node keeps the data in memory and logs the reason. If you change it back " +
 			"to `no`, the node loads the data from its own files and continues to vote while it does."},
+	{name: "quorate-send-moving", def: "no",
+		value: boolean(func(s *Settings) *bool { return &s.SendMoving }),
+		doc: "Whether a node of a plain server that shuts down sends `MOVING`, with the address of another " +
+			"node, to the clients that have enabled `CLIENT MAINT_NOTIFICATIONS`. Several libraries do " +
+			"that by default.\n" +
+			"Turn it on only if your clients can reach every node at its announced address, and your " +
+			"libraries [handle the message well](clients.md#libraries). Some use the new address " +
+			"permanently, and so bypass a load balancer."},
 	{name: "quorate-replica-reads", def: "stale",
 		value: enum(func(s *Settings) *string { return &s.ReplicaReads }, "stale", "linearizable"),
 		doc: "The consistency of reads from a replica after `READONLY`, in cluster mode.\n" +

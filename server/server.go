@@ -316,9 +316,10 @@ const (
 // close shuts the server down in this order:
 //
 //  1. Notify the service manager, and any new server that wants this data directory.
-//  2. Redirect the clients that asked for maintenance notifications, and transfer leadership. The
-//     other clients are still connected, so they get redirects instead of a closed port.
-//  3. Close the client sessions.
+//  2. With quorate-send-moving, redirect the clients that asked for maintenance notifications. Then fail
+//     /health, and transfer leadership. The clients are still connected, so they get redirects instead
+//     of a closed port.
+//  3. Close each client session after its last reply.
 //  4. Complete the log archive and the append-only files. Abandon any running RDB save, which lacks
 //     the last writes, and write the final RDB file.
 //  5. Stop replicating an external primary, and close the node, which all earlier steps need.
@@ -364,7 +365,7 @@ func (s *server) handOver() {
 	clients, n := s.clients, s.node
 	leave, cancel := context.WithTimeout(context.Background(), handOverTimeout)
 	defer cancel()
-	if to, ok := n.Leadership.Elsewhere(); ok {
+	if to, ok := n.Leadership.Elsewhere(); ok && s.cfg.Current().SendMoving {
 		moving, cancel := context.WithTimeout(leave, time.Second)
 		clients.SendAway(moving, to, 50*time.Millisecond)
 		cancel()

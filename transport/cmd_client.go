@@ -37,7 +37,7 @@ func clientCommand() *Command {
 			Differs: "`TRACKING`: After a failover, clients are told that all keys are invalid, " +
 				"as after `FLUSHALL`. A RESP2 client that receives redirected invalidations always " +
 				"gets a null for \"all keys\".\n" +
-				"`MAINT_NOTIFICATIONS`: A client that has enabled notifications receives the " +
+				"`MAINT_NOTIFICATIONS`: With `quorate-send-moving`, a client that has enabled notifications receives the " +
 				"address of another node with its next reply when its own node shuts down. This " +
 				"requires a plain server with several nodes. The address is null if it is IPv6, or " +
 				"if `MOVING-ENDPOINT-TYPE` is `none`, the default.\n" +

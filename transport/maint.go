@@ -19,6 +19,9 @@ import (
 //
 //	MOVING number seconds address
 //
+// The server sends it only with quorate-send-moving, because it replaces the address that the operator has
+// given to the client. That address may be a load balancer, which some libraries never use again.
+//
 // The message precedes the reply to the client's next command, and idle connections never get it.
 // Connection pools check an idle connection only when they need it, and consider it alive if it has
 // data to read. If idle connections got the message, a pool would take them for alive after this
@@ -26,7 +29,7 @@ import (
 //
 // FAILOVER sends no message. The node keeps running and forwards commands to the new primary, so
 // its clients see only the pause that all clients see. Moving would force them to rebuild their
-// connection state, and libraries return to the original address later anyway.
+// connection state.
 //
 // The protocol's other messages are not needed. In cluster mode, MOVED gives the same information
 // as SMIGRATED at the same time. MIGRATING and FAILING_OVER extend clients' timeouts, but planned

@@ -65,7 +65,7 @@ func TestRollingRestartLibraries(t *testing.T) {
 		{"plain", "plain", harness.Quorate{Plain: true}, 3, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			c := harness.New(t, harness.Options{Kind: test.kind, Nodes: test.nodes})
+			c := harness.New(t, harness.Options{Kind: test.kind, Nodes: test.nodes, Args: sendMoving})
 			settled := func() error {
 				if test.masters == 0 {
 					return c.WaitReady(t.Context())

@@ -32,11 +32,14 @@ func leaderOf(t *testing.T, c *harness.Cluster) int {
 	return -1
 }
 
+// sendMoving lets clients that know only one node leave it before it stops.
+var sendMoving = []string{"--quorate-send-moving", "yes"}
+
 // TestRollingRestartPlain restarts three nodes that are one server in plain mode. A client of a node that goes on sees no
 // error, and a client of the node that stops is sent to another one, if its library asks for that as go-redis does.
 func TestRollingRestartPlain(t *testing.T) {
 	long(t)
-	c := together(t)
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Args: sendMoving})
 	var calm, others, victims pulsesOf
 	for n := range *restarts {
 		victim := leaderOf(t, c)
