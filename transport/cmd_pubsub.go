@@ -39,7 +39,8 @@ func pubsubCommands() []*Command {
 			perName, "pattern [pattern ...]")},
 		{Run: of(shardChannels, subscribe), Spec: shard(spec("SSUBSCRIBE", -2, listen, "7.0.0", "Subscribes to shard channels.",
 			perName, "shardchannel [shardchannel ...]"), all).Differing("In cluster mode, shard channels are available on the primary of their slot, and on " +
-			"the replicas that were assigned to it with `CLUSTER REPLICATE`.")},
+			"the replicas that were assigned to it with `CLUSTER REPLICATE`. Existing subscriptions " +
+			"survive a change of primary, as long as their node has a replica of the shard.")},
 		{Run: of(channels, unsubscribe), Spec: spec("UNSUBSCRIBE", -1, listen, "2.0.0", "Unsubscribes from channels.",
 			perName, "[channel [channel ...]]")},
 		{Run: of(patterns, unsubscribe), Spec: spec("PUNSUBSCRIBE", -1, listen, "2.0.0", "Unsubscribes from patterns.",

@@ -107,6 +107,8 @@ type Options struct {
 	SpreadShard func(slot int, channel, payload []byte) error
 	// Hears reports, without waiting, whether clients of this node can: it serves the slot or is a replica of who does; nil: all.
 	Hears func(slot int) bool
+	// StillHears is like Hears for the subscriptions that clients have already; nil: as Hears.
+	StillHears func(slot int) bool
 
 	// Standing returns whether this server is a replica in its clients' eyes; nil: it never is. It is called for each command.
 	Role func() Role

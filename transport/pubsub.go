@@ -280,7 +280,9 @@ func (s *Server) CheckSlots() {
 func (s *Server) dropLost() {
 	s.checkFeeds()
 	s.endHopeless()
-	if s.opts.Hears != nil {
+	if s.opts.StillHears != nil {
+		s.hub.dropLost(s.opts.StillHears)
+	} else if s.opts.Hears != nil {
 		s.hub.dropLost(s.opts.Hears)
 	}
 }

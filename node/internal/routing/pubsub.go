@@ -7,11 +7,13 @@ import (
 	"maps"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // PubSub sends PUBLISH and SPUBLISH messages to other nodes.
@@ -19,12 +21,14 @@ type PubSub struct {
 	n           *core.Core
 	shardSpread *spread // For SPUBLISH.
 	spread      *spread
+
+	heardIn *[hashslot.Count]atomic.Uint32 // Each slot's shard when HearsSlot last returned true for it.
 }
 
 // NewPubSub returns the PubSub of a node.
 func NewPubSub(n *core.Core) PubSub {
 	return PubSub{n: n, spread: newSpread(core.SvcPublish),
-		shardSpread: newSpread(core.SvcShardPublish)}
+		shardSpread: newSpread(core.SvcShardPublish), heardIn: new([hashslot.Count]atomic.Uint32)}
 }
 
 // RegisterServices registers this part's handlers on the peer port.

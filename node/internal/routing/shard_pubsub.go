@@ -1,6 +1,8 @@
 package routing
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -9,16 +11,30 @@ import (
 // This file routes sharded Pub/Sub (SSUBSCRIBE and SPUBLISH), and tells which shards a node follows
 // if it has the replica role in cluster mode. As in Redis 7.0, clients subscribe to a shard channel
 // on the primary of its slot or on that primary's replicas.
+//
+// A node that ceases to be a shard's primary usually keeps a replica of the shard, but appears as the
+// primary of other shards. It redirects new subscribers. Its existing ones stay, as on a demoted Redis
+// primary, because some libraries ignore SUNSUBSCRIBE unless the slot has migrated.
 
 // HearsSlot reports whether this node's clients can subscribe to the channels of a slot. It does
 // not block.
 func (p *PubSub) HearsSlot(slot int) bool {
-	if p.serves(slot) {
-		return true
-	}
 	m := p.n.Map()
 	self := m.Nodes[p.n.ID()]
-	return self != nil && replicates(m, self, m.Serving(slot))
+	if !p.serves(slot) && (self == nil || !replicates(m, self, m.Serving(slot))) {
+		return false
+	}
+	p.heardIn[slot].Store(m.Slots[slot])
+	return true
+}
+
+// StillHears is HearsSlot for existing subscriptions.
+func (p *PubSub) StillHears(slot int) bool {
+	if p.HearsSlot(slot) {
+		return true
+	}
+	g := p.n.Map().Serving(slot)
+	return g != nil && g.ID == p.heardIn[slot].Load() && slices.Contains(g.Members, p.n.ID())
 }
 
 // serves reports whether this node currently serves a slot. It does not block.
@@ -44,12 +60,12 @@ func replicates(m *slots.Map, n *slots.Node, g *slots.Group) bool {
 	return g.Preferred == n.Of || of != nil && g.Leader == of.ID
 }
 
-// SpreadShard sends an SPUBLISH message to the other nodes that accept subscribers for the slot. It
+// SpreadShard sends an SPUBLISH message to the other nodes that may have subscribers for the slot. It
 // does not block.
 func (p *PubSub) SpreadShard(slot int, channel, payload []byte) error {
 	return p.spreadTo(p.shardSpread, func(m *slots.Map, to *slots.Node) bool {
 		g := m.Serving(slot)
-		return g != nil && (g.Leader == to.ID || replicates(m, to, g))
+		return g != nil && (g.Leader == to.ID || slices.Contains(g.Members, to.ID) || replicates(m, to, g))
 	}, channel, payload)
 }
 
