@@ -70,5 +70,6 @@ func (s *Session) finishRound() bool {
 	}
 	s.flush()
 	s.out.Attacher = nil
+	s.checkPipeline()
 	return s.write()
 }

@@ -184,6 +184,9 @@ func (s *Session) runUnit() {
 	if err == nil && b.unit.Index > 0 {
 		s.noteWrite(b.group, b.unit.Index)
 	}
+	if !noPrimary(err) && b.unit.Writes() {
+		s.pipeline.wrote = start.Add(took)
+	}
 	if err != nil {
 		s.out.Buf = s.out.Buf[:mark]
 		s.answerAll(err, took)
@@ -216,7 +219,9 @@ func (s *Session) runUnit() {
 
 // doUnit passes the batch to its shard.
 func (s *Session) doUnit() error {
-	s.batch.unit.ClearResults()
+	if s.batch.unit.ClearResults(); s.pipeline.refused {
+		return store.ErrNotLeader
+	}
 	attaches := s.out.Attacher != nil && s.out.large.charged <= pin.MaxBytes
 	if s.out.large.charged > 0 && !s.batch.logged && !attaches {
 		s.srv.copying <- struct{}{}
@@ -239,7 +244,7 @@ func (s *Session) answerAll(err error, took time.Duration) {
 			s.out.Raw(op.Raw)
 			continue
 		}
-		s.Error(s.refusalOf(op, err))
+		s.refuse(err, op.Slot)
 		if errors.Is(err, store.ErrUncertain) {
 			s.report.observe(s.srv.specs.of(op), 1, took, true)
 		} else {

@@ -60,20 +60,17 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 			s.rejectBlocked(&op, refusal)
 			return
 		}
-		if timeout > 0 {
-			left := timeout - time.Since(began).Milliseconds()
-			if left <= 0 {
-				end = fsm.TimedOut
-				break
-			}
-			timeout, began = left, time.Now()
+		if timeout > 0 && time.Since(began).Milliseconds() >= timeout {
+			end = fsm.TimedOut
+			break
 		}
 		s.auth.blocking.set(&op, nil)
 		if w = s.waitAgain(op, g); w == nil {
 			s.report.observe(s.srv.specs.of(&op), 1, took, s.errors != before)
 			return
 		}
-		if !s.blockPermitted(&op, w, timeout) {
+		left := max(timeout-time.Since(began).Milliseconds(), min(timeout, 1)) // 0 means no limit.
+		if !s.blockPermitted(&op, w, left) {
 			return
 		}
 		end, reply, err = w.TakeResult()
@@ -86,6 +83,9 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 			s.rejectBlocked(&op, refusal)
 			return
 		}
+	}
+	if end != fsm.TimedOut && op.Writes() {
+		s.pipeline.wrote = time.Now()
 	}
 	if end == fsm.TimedOut && op.AcquiresLease() {
 		s.Null() // The same reply as without WAIT.

@@ -36,21 +36,27 @@ func (s *Session) newWaiter(op *fsm.Op) *fsm.Waiter {
 	return &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.out.queue.holdBack, Client: s.id}
 }
 
+// outagePause is how long a blocked command rests between two attempts that find no primary.
+const outagePause = 100 * time.Millisecond
+
 // waitAgain retries a command whose wait ended without effect. It returns nil if the command was
-// answered immediately.
+// answered immediately. If there is still no primary, it returns a wait that soon ends as fsm.Deposed.
 func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
 	u := s.newUnit(&s.out.Writer, op)
-	u.Waiter = s.newWaiter(&op)
-	if err := s.doPermitted(g, &u); err != nil {
-		router := s.srv.opts.Router
-		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(max(op.Slot, 0)) }))
-		return nil
-	}
-	if u.Waiter.Blocked() {
+	u.Waiter, u.Abandoned = s.newWaiter(&op), s.abandoned
+	switch err := s.doPermitted(g, &u); {
+	case noPrimary(err) && !s.router().Cluster():
+		w := s.newWaiter(&op)
+		w.Elsewhere(op.Slot, 0, func(fsm.End) {}) // Finish reports a requested end.
+		time.AfterFunc(outagePause, func() { w.Finish(fsm.Deposed, nil, 0, nil) })
+		return w
+	case err != nil:
+		s.Error(s.refusalOf(&fsm.Op{Slot: max(op.Slot, 0)}, err))
+	case u.Waiter.Blocked():
 		return u.Waiter
-	}
-	if u.Index > 0 {
+	case u.Index > 0:
 		s.noteWrite(g, u.Index)
 	}
+	s.pipeline.wrote = time.Now()
 	return nil
 }

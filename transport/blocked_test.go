@@ -164,7 +164,7 @@ func TestBlockingEnds(t *testing.T) {
 	w.closed()
 	// And so before the command could wait.
 	g.failWith(store.ErrNotLeader)
-	dial(t, addr).do("BLPOP k 0", "-TRYAGAIN The leader is not known yet, nothing was executed\r\n")
+	dial(t, addr).do("BLPOP k 0", "-"+errOutage+"\r\n")
 	g.failWith(nil)
 }
 

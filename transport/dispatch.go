@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -51,6 +52,10 @@ func (s *Session) resolve(args [][]byte) {
 	}
 	spec := node.Spec
 	s.before, s.last = s.last, spec
+	if s.pipeline.refused {
+		s.reject(node, errOutage)
+		return
+	}
 	if isOnce(node) {
 		s.once(node, args)
 		return
@@ -119,7 +124,13 @@ func (s *Session) runConn(node *Node, args [][]byte) {
 	c := node.Item.Conn
 	s.admitted.forget()
 	if !c.Pure {
-		s.flush()
+		if s.flush(); s.pipeline.refused {
+			s.reject(node, errOutage)
+			return
+		}
+		if node.Spec.Access() != command.AccessReads {
+			defer func() { s.pipeline.wrote = time.Now() }()
+		}
 	}
 	s.beginSide()
 	s.timed(node.Spec, args, func() {

@@ -36,8 +36,7 @@ const (
 )
 
 // replyFor returns the error reply for what a group's Do or Watch returned. All
-// but the last are promises that nothing was executed, and clients retry them
-// by themselves; UNCERTAIN is a code that no client library retries.
+// but UNCERTAIN, which no client library retries, promise that nothing was executed.
 // redirect is asked when the group is led elsewhere.
 func replyFor(err error, cluster bool, redirect func() string) string {
 	const uncertain = "UNCERTAIN the outcome of the command is unknown: it may or may not be executed"

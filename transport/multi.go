@@ -136,7 +136,7 @@ func watchKeys(s *Session, args [][]byte) {
 		return
 	}
 	if err := s.tx.watch.add(g, s.db, args[1:]); err != nil {
-		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(slot) }))
+		s.refuse(err, slot)
 		return
 	}
 	s.OK()

@@ -54,6 +54,15 @@ func (s *Session) refusalOf(op *fsm.Op, err error) string {
 	return replyFor(err, router.Cluster(), func() string { return router.Redirect(op.Slot) })
 }
 
+// refuse replies to a command of a batch that has failed as a whole.
+func (s *Session) refuse(err error, slot int) {
+	if s.refusesPipeline(err) {
+		s.Error(errOutage)
+	} else {
+		s.Error(s.refusalOf(&fsm.Op{Slot: slot}, err))
+	}
+}
+
 // verifyReplies closes the connection unless the replies after mark are exactly one for each
 // operation. Otherwise the client would take later replies for those of other commands.
 func (s *Session) verifyReplies(u *fsm.Unit, mark int) {

@@ -56,6 +56,7 @@ type Session struct {
 	last     *command.Spec // the running or most recent command
 	before   *command.Spec // the command before last
 	admitted admissionCache
+	pipeline pipeline
 	role     Role          // the server's role when the running command arrived
 	used     time.Time     // when the last batch was sent or the last round ended
 	wrote    written       // for WAIT
@@ -180,6 +181,10 @@ func (s *Session) inputLimit() int64 {
 
 // read waits for input. If none came, the connection has ended or is idle.
 func (s *Session) read() (came, idle bool) {
+	if s.pipeline.received {
+		s.pipeline.received = false
+		return true, false
+	}
 	for {
 		wait := !s.gone.Load()
 		if s.srv.closing.Load() { // See drain.go.
@@ -190,7 +195,7 @@ func (s *Session) read() (came, idle bool) {
 		}
 		n, err := s.in.receive(wait)
 		if n > 0 {
-			if s.quiet.Load() {
+			if s.resumePipeline(n); s.quiet.Load() {
 				s.quiet.Store(false)
 			}
 			return true, false
@@ -368,7 +373,7 @@ func (s *Session) close() {
 	s.account()
 	s.tx.discard()
 	s.SetGuest(nil, false)
-	if s.leaveAll(); s.srv.closing.Load() || s.retired.Load() {
+	if s.leaveAll(); s.srv.closing.Load() || s.retired.Load() || s.pipeline.refused {
 		s.linger()
 	}
 	s.conn.Close()

@@ -99,7 +99,7 @@ func (c *client) logIn(open *conn) error {
 // refusal turns an error reply into the error of the request. Such errors are written to the audit
 // log, so it is only for commands that contain no values.
 func refusal(command string, r reply) error {
-	if r.fails("TRYAGAIN The leader") || r.fails("CLUSTERDOWN") {
+	if r.fails("TRYAGAIN The leader") || r.fails("LOADING The node") || r.fails("CLUSTERDOWN") {
 		return &state.Problem{Code: "db_unavailable", Text: "the database is unavailable because a shard has no primary: restart any machines that are down, and try again", Busy: true}
 	}
 	return state.Invalid("db_command_failed", "%s failed: %s", command, escape(r.text))

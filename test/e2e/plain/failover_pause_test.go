@@ -1,0 +1,359 @@
+package plain
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// These tests use clients that never retry. With four shards, the tags {a}, {b} and {c} are in different ones.
+
+// flat returns the strings and numbers of replies, separated by spaces.
+func flat(replies ...wire.Reply) string {
+	var words []string
+	for _, r := range replies {
+		if n, ok := r.Int(); ok {
+			words = append(words, strconv.FormatInt(n, 10))
+		} else if r.IsAggregate() {
+			words = append(words, flat(r.Elems...))
+		} else {
+			words = append(words, string(r.Str))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// sendAll sends commands as one pipeline, and returns the replies that arrive.
+func sendAll(conn *wire.Conn, commands ...string) (replies []wire.Reply, err error) {
+	for _, c := range commands {
+		conn.Send(strings.Fields(c)...)
+	}
+	for err = conn.Flush(); err == nil && len(replies) < len(commands); {
+		var r wire.Reply
+		if r, err = conn.Receive(); err == nil {
+			replies = append(replies, r)
+		}
+	}
+	return replies, err
+}
+
+// exactSteps are the steps of programs whose replies show whether each write has taken effect once. A
+// step is called with the number of its earlier calls, plus one.
+var exactSteps = []func(n int) (commands []string, want string){
+	func(n int) ([]string, string) {
+		return []string{"INCR {a}one"}, fmt.Sprint(n)
+	},
+	func(n int) ([]string, string) {
+		return []string{"INCR {a}p", "GET {a}p", "INCR {b}p", "INCR {a}p", "GET {a}p"}, fmt.Sprint(2*n-1, 2*n-1, n, 2*n, 2*n)
+	},
+	func(n int) ([]string, string) {
+		return []string{"MULTI", "INCR {a}t", "GET {a}t", "INCR {c}t", "EXEC"}, fmt.Sprint("OK QUEUED QUEUED QUEUED ", n, n, n)
+	},
+	func(n int) ([]string, string) {
+		const script = "EVAL return{redis.call('INCR',KEYS[1]),redis.call('INCR',KEYS[2])} 2 {b}s {c}s"
+		return []string{script, script}, fmt.Sprint(2*n-1, 2*n-1, 2*n, 2*n)
+	},
+	func(n int) ([]string, string) {
+		return []string{"EVAL return(redis.call('INCR','{c}u')) 1 {a}u"}, fmt.Sprint(n)
+	},
+	func(n int) ([]string, string) {
+		return []string{"RPUSH {b}from x", "LMOVE {b}from {c}to LEFT LEFT", "LLEN {c}to"}, fmt.Sprint("1 x ", n)
+	},
+	func(n int) ([]string, string) { // The large values stay in their shards, which run the commands.
+		large := strconv.Itoa(300_000)
+		return []string{"SETRANGE {a}l " + large + " x", "SETRANGE {b}l " + large + " x", "MULTI", "APPEND {a}l x", "APPEND {b}l x", "EXEC"},
+			fmt.Sprint(300_000+n, 300_000+n, " OK QUEUED QUEUED ", 300_001+n, 300_001+n)
+	},
+	func(int) ([]string, string) {
+		return []string{"SCRIPT LOAD return(1)"}, "930269f31393d0be681588b6ab08dccee7d6bb67"
+	},
+}
+
+// jobs counts how often each job was delivered. It is safe for concurrent use.
+type jobs struct {
+	last      atomic.Int64
+	mu        sync.Mutex
+	delivered map[string]int // It has each acknowledged job.
+}
+
+func (j *jobs) count(job string, deliveries int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.delivered[job] += deliveries
+}
+
+func (j *jobs) produce(conn *wire.Conn) error {
+	n := j.last.Add(1)
+	job := strconv.FormatInt(n, 10)
+	r, err := conn.Do("LPUSH", []string{"{a}q", "{b}q"}[n%2], job)
+	if err == nil && !r.IsError() {
+		j.count(job, 0)
+	}
+	return errors.Join(err, replyError(r))
+}
+
+func (j *jobs) consume(conn *wire.Conn, queues ...string) error {
+	r, err := conn.Do(slices.Concat([]string{"BRPOP"}, queues, []string{"0.05"})...)
+	if len(r.Elems) == 2 {
+		j.count(string(r.Elems[1].Str), 1)
+	}
+	return errors.Join(err, replyError(r))
+}
+
+func replyError(r wire.Reply) error {
+	if r.IsError() {
+		return errors.New(string(r.Str))
+	}
+	return nil
+}
+
+// check requires that each job was delivered once, or is still in its queue.
+func (j *jobs) check(t *testing.T, addr string) {
+	t.Helper()
+	for _, queue := range []string{"{a}q", "{b}q"} {
+		for _, job := range e2e.Reply(t, addr, "LRANGE", queue, "0", "-1").Strings() {
+			j.count(job, 1)
+		}
+	}
+	all := len(j.delivered)
+	if maps.DeleteFunc(j.delivered, func(_ string, n int) bool { return n == 1 }); len(j.delivered) > 0 || all == 0 {
+		t.Errorf("of %d jobs, these were not delivered once: %v", all, j.delivered)
+	}
+}
+
+// workers returns producers and consumers.
+func (j *jobs) workers() (producers, consumers []func(*wire.Conn) error) {
+	for _, queues := range [][]string{{"{a}q"}, {"{b}q"}, {"{a}q", "{b}q"}} {
+		consume := func(conn *wire.Conn) error { return j.consume(conn, queues...) }
+		producers, consumers = append(producers, j.produce), append(consumers, consume, consume, consume)
+	}
+	return producers, consumers
+}
+
+// repeat runs each step in a loop on its own connection to addr, until it fails. advance waits until all
+// that have not failed have run a few more times. stop ends them, and returns their errors.
+func repeat(t *testing.T, addr string, steps []func(*wire.Conn) error) (advance func(), stop func() error) {
+	var wg sync.WaitGroup
+	var stopped atomic.Bool
+	runs, ended, errs := make([]atomic.Int64, len(steps)), make([]atomic.Bool, len(steps)), make([]error, len(steps))
+	for i, step := range steps {
+		conn := e2e.Dial(t, addr, time.Minute)
+		wg.Go(func() {
+			for ; errs[i] == nil && !stopped.Load(); runs[i].Add(1) {
+				errs[i] = step(conn)
+			}
+			ended[i].Store(true)
+		})
+	}
+	return func() {
+			for i := range steps {
+				for goal := runs[i].Load() + 2; runs[i].Load() < goal && !ended[i].Load(); {
+					time.Sleep(time.Millisecond)
+				}
+			}
+		}, func() error {
+			stopped.Store(true)
+			wg.Wait()
+			return errors.Join(errs...)
+		}
+}
+
+func startShards(t *testing.T, nodes, shards int) *harness.Cluster {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: nodes})
+	if shards > 1 {
+		e2e.Must(t, c.Divide(t.Context(), shards))
+	}
+	return c
+}
+
+// TestFailoverIsOnlyAPause kills and stops the other nodes of busy clients. Each command must get its
+// exact reply.
+func TestFailoverIsOnlyAPause(t *testing.T) {
+	for _, shards := range []int{1, 4} {
+		t.Run(fmt.Sprint(shards, " shards"), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				c, j := startShards(t, 3, shards), &jobs{delivered: map[string]int{}}
+				producers, consumers := j.workers()
+				steps := append(producers, consumers...)
+				for _, next := range exactSteps {
+					n := 0
+					steps = append(steps, func(conn *wire.Conn) error {
+						n++
+						commands, want := next(n)
+						replies, err := sendAll(conn, commands...)
+						if got := flat(replies...); err != nil || got != want {
+							return fmt.Errorf("%q: the replies are %q, want %q; %v", commands, got, want, err)
+						}
+						return nil
+					})
+				}
+				for round := 0; round < 4 && !t.Failed(); round++ {
+					victim := e2e.LeaderOf(t, c)
+					advance, stop := repeat(t, c.Addr((victim+1+round%2)%3), steps)
+					if advance(); round < 3 {
+						e2e.Must(t, c.Kill(victim))
+					} else {
+						e2e.Must(t, c.Terminate(victim))
+					}
+					advance()
+					if err := stop(); err != nil {
+						t.Errorf("round %d: %v", round, err)
+					}
+					e2e.Must(t, errors.Join(c.Restart(victim), c.WaitReady(t.Context())))
+				}
+				j.check(t, c.Addr(0))
+			})
+		})
+	}
+}
+
+// TestPlannedStopLosesNothing stops the node of busy clients. Each command that takes effect must get
+// its reply, and no pipeline may get only some of its replies.
+func TestPlannedStopLosesNothing(t *testing.T) {
+	for _, size := range []struct{ nodes, shards int }{{1, 1}, {3, 1}, {3, 4}} {
+		t.Run(fmt.Sprintf("%+v", size), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				c, j := startShards(t, size.nodes, size.shards), &jobs{delivered: map[string]int{}}
+				producers, consumers := j.workers()
+				answered, pipeline := 0, slices.Repeat([]string{"INCR {a}n", "MSET {b}n 1 {c}n 1", "PUBLISH channel message"}, 4)
+				steps := append(consumers, func(conn *wire.Conn) error {
+					replies, err := sendAll(conn, pipeline...)
+					if answered += len(replies) / 3; len(replies)%len(pipeline) != 0 || slices.ContainsFunc(replies, wire.Reply.IsError) {
+						t.Errorf("a pipeline got %q, and then %v", flat(replies...), err)
+					}
+					return err
+				})
+				for round := range 3 {
+					victim := (e2e.LeaderOf(t, c) + round%2) % size.nodes
+					_, stopProducers := repeat(t, c.Addr((victim+1)%size.nodes), producers)
+					advance, stop := repeat(t, c.Addr(victim), steps)
+					advance()
+					e2e.Must(t, c.Terminate(victim))
+					if err := stopProducers(); err != nil && size.nodes > 1 {
+						t.Errorf("a client of another node: %v", err)
+					}
+					for _, err := range stop().(interface{ Unwrap() []error }).Unwrap() {
+						if !strings.Contains(err.Error(), "EOF") && !strings.Contains(err.Error(), "reset") && !strings.Contains(err.Error(), "pipe") {
+							t.Errorf("a client of the stopped node: %v", err)
+						}
+					}
+					e2e.Must(t, errors.Join(c.Restart(victim), c.WaitReady(t.Context())))
+				}
+				if got := e2e.Text(t, c.Addr(0), "GET", "{a}n"); got != strconv.Itoa(answered) {
+					t.Errorf("%s increments have run, and %d were answered", got, answered)
+				}
+				j.check(t, c.Addr(0))
+			})
+		})
+	}
+}
+
+// TestBlockedReadKeepsItsPosition adds an entry to each stream while the primary of blocked readers fails.
+func TestBlockedReadKeepsItsPosition(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := startShards(t, 3, 4)
+		victim := e2e.LeaderOf(t, c)
+		survivor := c.Addr((victim + 1) % 3)
+		var readers []*wire.Conn
+		var entries []string
+		for i := range 40 {
+			conn, streams := e2e.Dial(t, survivor, time.Minute), fmt.Sprintf("s%d $", i)
+			if i%2 == 0 {
+				streams = fmt.Sprintf("s%d other $ $", i)
+			}
+			conn.Send(strings.Fields("XREAD BLOCK 0 STREAMS " + streams)...)
+			e2e.Must(t, conn.Flush())
+			readers, entries = append(readers, conn), append(entries, fmt.Sprintf("XADD s%d 1-1 f v", i))
+		}
+		awaitBlocked(t, survivor, len(readers))
+		writer := e2e.Dial(t, survivor, time.Minute)
+		e2e.Must(t, c.Kill(victim))
+		e2e.Must(t, e2e.ErrorOf(sendAll(writer, entries...)))
+		for i, conn := range readers {
+			if r, err := conn.Receive(); flat(r) != fmt.Sprintf("s%d 1-1 f v", i) {
+				t.Fatalf("reader %d got %q, %v", i, flat(r), err)
+			}
+		}
+	})
+}
+
+// TestOutageLooksLikeRestart takes the majority away from a consumer's node for three times as long as
+// a command waits for a primary.
+func TestOutageLooksLikeRestart(t *testing.T) {
+	for _, shards := range []int{1, 4} {
+		for offset, role := range []string{"primary", "replica"} {
+			t.Run(fmt.Sprint(shards, " shards, ", role), func(t *testing.T) {
+				simulation.Run(t, func(t *testing.T) {
+					c := startShards(t, 3, shards)
+					last := (e2e.LeaderOf(t, c) + offset) % 3
+					var consumers []*wire.Conn
+					for _, queues := range []string{"{a}q", "{b}q {c}q"} {
+						conn := e2e.Dial(t, c.Addr(last), time.Minute)
+						conn.Send(strings.Fields("BRPOP " + queues + " 0")...)
+						e2e.Must(t, conn.Flush())
+						consumers = append(consumers, conn)
+					}
+					awaitBlocked(t, c.Addr(last), len(consumers))
+					e2e.Must(t, errors.Join(c.Kill((last+1)%3), c.Kill((last+2)%3)))
+					for _, first := range []string{"GET {a}n", "GET {a}n", "INCR {a}n"} {
+						conn := e2e.Dial(t, c.Addr(last), time.Minute)
+						replies, err := sendAll(conn, first, "GET {b}n")
+						if got := flat(replies...); strings.Count(got, "LOADING ") != 2 || e2e.ErrorOf(conn.Receive()) == nil {
+							t.Errorf("%s: the replies are %q, or the connection stays open; %v", first, got, err)
+						}
+					}
+					e2e.Must(t, errors.Join(c.Restart((last+1)%3), c.Restart((last+2)%3), c.WaitReady(t.Context())))
+					for i, queue := range []string{"{a}q", "{c}q"} {
+						e2e.Text(t, c.Addr(last), "LPUSH", queue, "job")
+						if r, err := consumers[i].Receive(); flat(r) != queue+" job" {
+							t.Errorf("the consumer of %s got %q, %v", queue, flat(r), err)
+						}
+					}
+					if n := e2e.Text(t, c.Addr(last), "INCR", "{a}n"); n != "1" {
+						t.Errorf("a refused write has run: the counter is %s", n)
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestClaimWakesAcrossShards blocks a command that only the passing of time can serve, behind one that it
+// cannot.
+func TestClaimWakesAcrossShards(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		addr := startShards(t, 3, 4).Addr(0)
+		reader, claimer := e2e.Dial(t, addr, time.Minute), e2e.Dial(t, addr, time.Minute)
+		e2e.Must(t, e2e.ErrorOf(sendAll(claimer, "XGROUP CREATE a g 0 MKSTREAM", "XGROUP CREATE b g 0 MKSTREAM", "XADD a 1 f v",
+			"XREADGROUP GROUP g dead STREAMS a >")))
+		reader.Send(strings.Fields("XREADGROUP GROUP g reader BLOCK 0 STREAMS a b > >")...)
+		e2e.Must(t, reader.Flush())
+		awaitBlocked(t, addr, 1)
+		replies, err := sendAll(claimer, "XREADGROUP GROUP g claimer BLOCK 8000 CLAIM 2000 STREAMS a b > >")
+		if got := flat(replies...); !strings.HasPrefix(got, "a 1-0 f v ") {
+			t.Errorf("the claimer got %q, %v", got, err)
+		}
+	})
+}
+
+func awaitBlocked(t *testing.T, addr string, clients int) {
+	t.Helper()
+	e2e.Eventually(t, "all clients are blocked", func() error {
+		if n, err := e2e.InfoOf(addr, "clients", "blocked_clients"); n != strconv.Itoa(clients) {
+			return fmt.Errorf("%s are; %v", n, err)
+		}
+		return nil
+	})
+}
