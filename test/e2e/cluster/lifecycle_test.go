@@ -200,6 +200,9 @@ func TestClusterLifeUnderLoad(t *testing.T) {
 		e2e.Must(t, x.nodes[node].Start())
 		x.complete(members)
 	}
+	// Until a shard returns to its preferred primary, both that and the interim one count its keys.
+	x.prints("redis-cli -p $0 config set quorate-spread-leaders-after 0", "OK")
+	e2e.Eventually(t, "the shards have returned", func() error { return e2e.CheckPreferredLeaders(harness.Addr(x.ports[0])) })
 	wellAgain()
 	l.curve.BeginStep("nothing happens")
 	time.Sleep(time.Second) // Record a baseline.

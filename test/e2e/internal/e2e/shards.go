@@ -85,7 +85,7 @@ func Shards(t *testing.T, c *harness.Cluster) []Shard {
 		if len(seen) != c.Len() {
 			return fmt.Errorf("leaders are %v", before)
 		}
-		if err := checkPreferredLeaders(c.Addr(0)); err != nil {
+		if err := CheckPreferredLeaders(c.Addr(0)); err != nil {
 			return err
 		}
 		return c.Settled(t.Context(), bySlot)
@@ -93,9 +93,9 @@ func Shards(t *testing.T, c *harness.Cluster) []Shard {
 	return out
 }
 
-// checkPreferredLeaders returns an error if a shard is not led by its preferred node. Counting
+// CheckPreferredLeaders returns an error if a shard is not led by its preferred node. Counting
 // leaders is not enough, because two nodes may lead each other's shards.
-func checkPreferredLeaders(addr string) error {
+func CheckPreferredLeaders(addr string) error {
 	r, err := wire.Once(context.Background(), addr, ReplyTimeout, "CLUSTER", "STATE")
 	if err != nil || r.IsError() {
 		return err // Early releases lack this command.
