@@ -88,7 +88,8 @@ var (
 )
 
 // notOurs look like directives of ours. The rest of them begins with "redis-" or "valkey-".
-var notOurs = strings.Fields("apt-get quorate-manager add-node del-node client-suites quorate-other from-literal cluster-slave age-keygen ssh-keygen ssh-rsa")
+var notOurs = strings.Fields("apt-get quorate-manager add-node del-node client-suites quorate-other from-literal cluster-slave age-keygen ssh-keygen ssh-rsa " +
+	"default-server on-marked-down")
 
 // strangers returns what a piece of code names and the repository doesn't have.
 func strangers(code string, known names, words map[string]tool.Description) (none []string) {
