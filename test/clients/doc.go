@@ -10,6 +10,7 @@
 // was killed and that writes have resumed. See protocol.go.
 //
 // TestLaterCommands covers the libraries' newer commands and ONCE. TestQueues runs queues, locks
-// and rate limiters while shards are added and removed. TestSilentPrimary runs the manual's
+// and rate limiters while shards are added and removed. TestWorkers counts what restarts and
+// failovers do to Celery, RQ, Sidekiq and BullMQ. TestSilentPrimary runs the manual's
 // connection settings while the primary is frozen or its packets are dropped.
 package clients

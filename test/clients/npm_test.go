@@ -37,6 +37,13 @@ func prepare() ([]string, error) {
 			env = append(env, installedEnv+set+"="+dir)
 		}
 	}
+	if *longRuns {
+		if dir, err := condaInstall(context.Background()); err != nil {
+			fmt.Fprintln(os.Stderr, err) // TestWorkers is skipped.
+		} else {
+			env = append(env, pythonEnv+"="+dir)
+		}
+	}
 	return env, err
 }
 
