@@ -72,6 +72,10 @@ func TestExplore(t *testing.T) {
 // TestDrills checks failover times and probes. It takes the same flags as TestExplore.
 func TestDrills(t *testing.T) { runSearch(t, NewDrill, []uint64{1, 2, 3}) }
 
+// TestFailovers checks that the clients of surviving nodes get exact replies. It takes the same flags as
+// TestExplore.
+func TestFailovers(t *testing.T) { runSearch(t, NewFailovers, []uint64{1, 2}) }
+
 func runSearch(t *testing.T, plan func(seed uint64) *Plan, fixed []uint64) {
 	if !simulated.Supported {
 		t.Skip("the build tag hooks is not set")

@@ -22,6 +22,7 @@ type Plan struct {
 	Rounds   int // The servers must converge after the faults of each.
 	Faults   []Fault
 	Drill    bool   // See drill.go.
+	Certain  bool   // See NewFailovers.
 	Lasting  *Fault // It starts when the others end, and is in force while progress is checked.
 
 	Outages []Fault // They follow the rounds one at a time, while leases are held.

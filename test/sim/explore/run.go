@@ -238,7 +238,7 @@ func (w *world) startClients(ctx context.Context, load *workload, round int) {
 	servers := map[int]*mixed.Server{}
 	for _, region := range w.regions() {
 		s := w.server(region)
-		s.Healthy, s.Moving = w.plan.healthy(round), !w.plan.healthy(round)
+		s.Healthy, s.Moving, s.Certain = w.plan.healthy(round), !w.plan.healthy(round), w.plan.Certain
 		if w.plan.Rounds == 1 {
 			s.LongWait = replyTimeout * 3 / 4
 		}

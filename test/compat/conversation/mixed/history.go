@@ -170,7 +170,9 @@ func (h *History) classify(s *Server, u unit, replies []wire.Reply) outcome {
 	case u.calls[0].forged != "" && strings.HasPrefix(string(last.Str), u.calls[0].forged) && isRefusal(last):
 		return unknown // It may be the script's reply or the server's.
 	case errorCode(last) == "UNCERTAIN":
-		h.fail(s, "unknown outcome", u.String(), string(last.Str))
+		if h.fail(s, "unknown outcome", u.String(), string(last.Str)); s.Certain && h.finding == nil {
+			h.finding = &Finding{Kind: "unknown outcome at a surviving node", Subject: u.String(), Detail: string(last.Str)}
+		}
 		return unknown
 	case isRefusal(last) && u.is("WATCH"):
 		h.fail(s, "refusal", u.String(), string(last.Str))

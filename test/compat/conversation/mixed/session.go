@@ -23,6 +23,8 @@ type Server struct {
 
 	// Healthy means that nothing fails, so that a refusal or an unknown outcome is a finding.
 	Healthy bool
+	// Certain means that no fault can hide an outcome from a node, so that -UNCERTAIN is a finding.
+	Certain bool
 	// Moving means that primaries or slots may move, so that EXEC may abort without a conflict.
 	Moving bool
 	// Recovered, if set, reports whether the faults ended so long ago that a timeout is a finding.

@@ -141,5 +141,5 @@ func (s *Server) excuses(r wire.Reply) bool {
 	if readOnlyReply(r) {
 		return s.Replicas
 	}
-	return backlog || s.Cluster && redirect(r) != "" || !s.Healthy && (isRefusal(r) || r.IsError() && (errorCode(r) == "UNCERTAIN" || timeout))
+	return backlog || s.Cluster && redirect(r) != "" || !s.Healthy && (isRefusal(r) || r.IsError() && (errorCode(r) == "UNCERTAIN" && !s.Certain || timeout))
 }

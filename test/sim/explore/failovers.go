@@ -1,0 +1,31 @@
+package explore
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/quorate/quorate/rules"
+)
+
+// NewFailovers returns a plan in which every surviving node can find the outcome of each write. It has
+// three full nodes, of which one is down at most. Any -UNCERTAIN is therefore a finding. In the plans of
+// NewPlan, faults overlap so often that they would excuse it.
+func NewFailovers(seed uint64) *Plan {
+	r := rand.New(rand.NewPCG(seed, 4))
+	p := NewPlan(seed)
+	for p.Nodes != 3 || p.Witness || p.Secondary > 0 || !p.Has(rules.Tickets) {
+		p = NewPlan(r.Uint64())
+	}
+	p.Seed, p.Certain, p.Rounds, p.Faults, p.Lasting, p.Outages = seed, true, 1, nil, nil, nil
+	const recovery = 6 * time.Second // A node has then rejoined.
+	for at := between(r, 0, 2*time.Second); at < faultPeriod; at += recovery {
+		down := drawFault(r, []string{"crash", "crash", "restart"})
+		down.Target, down.At, down.For = aPrimary, at, between(r, time.Second/2, 2*time.Second)
+		at += down.For
+		other := drawFault(r, []string{"resets", "resets", "failover", "migration"})
+		other.At, other.For = at+recovery/2, time.Second
+		p.Faults = append(p.Faults, down, other)
+	}
+	p.Features = p.deployment().Limit(p.Features)
+	return p
+}
