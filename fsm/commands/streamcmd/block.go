@@ -61,7 +61,7 @@ func streamWait(c *call.ReadCall, r *streamRead) call.Wait {
 		w.Has = func(_ string, e *keyspace.Entry) bool {
 			g := e.Stream().Group(group)
 			// A missing group ends the wait with an error.
-			return g == nil || g.LastID.Less(e.Stream().LastID()) || hasUnread(regions, e.Stream(), g)
+			return g == nil || hasEntryAfter(e.Stream(), g.LastID) || hasUnread(regions, e.Stream(), g)
 		}
 		if r.claims {
 			w.Due = func(e *keyspace.Entry, now int64) int64 { return nextClaimTime(e.Stream().Group(group), minIdle, now) }
@@ -85,9 +85,14 @@ func streamWait(c *call.ReadCall, r *streamRead) call.Wait {
 	}
 	w.Has = func(key string, e *keyspace.Entry) bool {
 		from := starts[key]
-		return from.last && e.Stream().Len() > 0 || !from.last && from.after.Less(e.Stream().LastID())
+		return from.last && e.Stream().Len() > 0 || !from.last && hasEntryAfter(e.Stream(), from.after)
 	}
 	return w
+}
+
+// hasEntryAfter reports whether s has an entry with a greater ID. The last one may have been deleted.
+func hasEntryAfter(s *keyspace.Stream, id keyspace.StreamID) bool {
+	return id.Less(s.LastID()) && s.Len() > 0 && id.Less(s.TopID())
 }
 
 // onlyStream returns a function that reduces the arguments of XREAD or XREADGROUP to one stream.
