@@ -185,7 +185,7 @@ func (s *Session) runUnit() {
 		s.noteWrite(b.group, b.unit.Index)
 	}
 	if !noPrimary(err) && b.unit.Writes() {
-		s.pipeline.wrote = start.Add(took)
+		s.pipeline.wrote = start
 	}
 	if err != nil {
 		s.out.Buf = s.out.Buf[:mark]
@@ -219,7 +219,7 @@ func (s *Session) runUnit() {
 
 // doUnit passes the batch to its shard.
 func (s *Session) doUnit() error {
-	if s.batch.unit.ClearResults(); s.pipeline.refused {
+	if s.batch.unit.ClearResults(); s.pipeline.refusing() {
 		return store.ErrNotLeader
 	}
 	attaches := s.out.Attacher != nil && s.out.large.charged <= pin.MaxBytes

@@ -66,6 +66,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 		}
 		s.auth.blocking.set(&op, nil)
 		if w = s.waitAgain(op, g); w == nil {
+			s.pipeline.wrote = began
 			s.report.observe(s.srv.specs.of(&op), 1, took, s.errors != before)
 			return
 		}
@@ -85,7 +86,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 		}
 	}
 	if end != fsm.TimedOut && op.Writes() {
-		s.pipeline.wrote = time.Now()
+		s.pipeline.wrote = began
 	}
 	if end == fsm.TimedOut && op.AcquiresLease() {
 		s.Null() // The same reply as without WAIT.

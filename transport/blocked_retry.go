@@ -15,7 +15,12 @@ import (
 // unserved reports whether a wait ended without effect, because the primary changed or the keys
 // moved to another shard.
 func unserved(op *fsm.Op, w *fsm.Waiter, end fsm.End, err error) bool {
-	return end == fsm.Deposed || w.Moved() || end == fsm.Failed && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrUncertain) && !op.Writes())
+	return end == fsm.Deposed || w.Moved() || end == fsm.Failed && withoutEffect(op, err)
+}
+
+// withoutEffect reports whether a command has failed for lack of a primary, and can be sent again.
+func withoutEffect(op *fsm.Op, err error) bool {
+	return noPrimary(err) || errors.Is(err, store.ErrUncertain) && !op.Writes()
 }
 
 // endedThere waits for a command that is blocked on another node to end, and reports whether it
@@ -45,7 +50,7 @@ func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
 	u := s.newUnit(&s.out.Writer, op)
 	u.Waiter, u.Abandoned = s.newWaiter(&op), s.abandoned
 	switch err := s.doPermitted(g, &u); {
-	case noPrimary(err) && !s.router().Cluster():
+	case withoutEffect(&op, err) && !s.router().Cluster():
 		w := s.newWaiter(&op)
 		w.Elsewhere(op.Slot, 0, func(fsm.End) {}) // Finish reports a requested end.
 		time.AfterFunc(outagePause, func() { w.Finish(fsm.Deposed, nil, 0, nil) })
@@ -57,6 +62,5 @@ func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
 	case u.Index > 0:
 		s.noteWrite(g, u.Index)
 	}
-	s.pipeline.wrote = time.Now()
 	return nil
 }

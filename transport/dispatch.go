@@ -52,8 +52,8 @@ func (s *Session) resolve(args [][]byte) {
 	}
 	spec := node.Spec
 	s.before, s.last = s.last, spec
-	if s.pipeline.refused {
-		s.reject(node, errOutage)
+	if s.pipeline.refusing() {
+		s.reject(node, s.pipeline.refusal())
 		return
 	}
 	if isOnce(node) {
@@ -124,12 +124,12 @@ func (s *Session) runConn(node *Node, args [][]byte) {
 	c := node.Item.Conn
 	s.admitted.forget()
 	if !c.Pure {
-		if s.flush(); s.pipeline.refused {
-			s.reject(node, errOutage)
+		if s.flush(); s.pipeline.refusing() {
+			s.reject(node, s.pipeline.refusal())
 			return
 		}
 		if node.Spec.Access() != command.AccessReads {
-			defer func() { s.pipeline.wrote = time.Now() }()
+			s.pipeline.wrote = time.Now()
 		}
 	}
 	s.beginSide()

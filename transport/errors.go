@@ -32,6 +32,7 @@ const (
 	// Not in Redis, where a node has one keyspace.
 	errLeadsNothing = "CLUSTERDOWN This node is not the primary of any shard"
 
+	errNoLeader  = "TRYAGAIN The leader is not known yet, nothing was executed"
 	errKeylessTx = "ERR This command has no key and cannot be part of a transaction on a node that serves several shards"
 )
 
@@ -50,7 +51,7 @@ func replyFor(err error, cluster bool, redirect func() string) string {
 		if cluster {
 			return redirect()
 		}
-		return "TRYAGAIN The leader is not known yet, nothing was executed"
+		return errNoLeader
 	case errors.Is(err, errMasterDown):
 		return errMasterIsDown
 	case errors.Is(err, store.ErrNoQuorum):

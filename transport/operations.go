@@ -57,7 +57,7 @@ func (s *Session) refusalOf(op *fsm.Op, err error) string {
 // refuse replies to a command of a batch that has failed as a whole.
 func (s *Session) refuse(err error, slot int) {
 	if s.refusesPipeline(err) {
-		s.Error(errOutage)
+		s.Error(s.pipeline.refusal())
 	} else {
 		s.Error(s.refusalOf(&fsm.Op{Slot: slot}, err))
 	}

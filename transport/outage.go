@@ -13,7 +13,8 @@ import (
 // The client then asks its Sentinels or its load balancer again, and so leaves a node that is cut off.
 //
 // After -LOADING, redis-py repeats its whole pipeline. No other write of that pipeline may therefore take
-// effect. The session refuses all later commands, and keeps the usual error if an earlier write has run.
+// effect. The session refuses all later commands, and replies -TRYAGAIN if an earlier write has run.
+// A closed connection has the same effect, so it then also waits for the end of the pipeline.
 //
 // The alternative was to hold commands until the outage ends. Clients without a timeout would then stay
 // at a node that is cut off, and the others could not tell "not executed" from "unknown".
@@ -24,11 +25,28 @@ const errOutage = "LOADING The node cannot reach a primary, nothing was executed
 // protocol does not show where a pipeline ends, and the network may delay a part of it.
 const pipelineGap = 100 * time.Millisecond
 
+// pipelineLimit is how long a pipeline may continue to arrive while it is being refused. A client that
+// never waits for its replies, such as a busy ioredis, must leave the node too.
+const pipelineLimit = 5 * time.Second
+
 // pipeline describes the commands that the client may have sent without waiting for their replies.
 type pipeline struct {
-	wrote    time.Time // When one of them last may have had an effect, or zero.
-	refused  bool      // One of them has got errOutage.
+	wrote    time.Time // When the last of them that may have had an effect began, or zero.
 	received bool      // checkPipeline has read input that is not parsed yet.
+
+	refusedAt    time.Time // When one of them found no primary, or zero.
+	refusedAfter int64     // The bytes that the session had read by then.
+}
+
+// refusing reports whether the session refuses all further commands.
+func (p *pipeline) refusing() bool { return !p.refusedAt.IsZero() }
+
+// refusal returns the reply to such a command.
+func (p *pipeline) refusal() string {
+	if p.wrote.IsZero() {
+		return errOutage
+	}
+	return errNoLeader
 }
 
 // noPrimary reports whether err means that nothing was executed, because the node has found no primary
@@ -38,24 +56,31 @@ func noPrimary(err error) bool {
 		(errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrClosed))
 }
 
-// refusesPipeline reports whether commands that have all failed with err get errOutage. If so, the
-// session refuses the rest of the pipeline, and then ends.
+// refusesPipeline is called for a command that has failed with err. It reports whether the session refuses
+// the rest of the pipeline, and then ends.
 func (s *Session) refusesPipeline(err error) bool {
 	p := &s.pipeline
-	p.refused = p.refused || noPrimary(err) && p.wrote.IsZero() && !s.auth.operator && !s.router().Cluster()
-	return p.refused
+	if !p.refusing() && noPrimary(err) && !s.auth.operator && !s.router().Cluster() {
+		p.refusedAt, p.refusedAfter = time.Now(), s.in.received
+	}
+	return p.refusing()
 }
 
 // checkPipeline ends the pipeline if no more of it has arrived. It runs before the last replies of a round
 // are sent, so that it does not mistake the client's answer to them for a part of the pipeline.
 func (s *Session) checkPipeline() {
 	p := &s.pipeline
-	if !p.refused && (p.wrote.IsZero() || time.Since(p.wrote) < pipelineGap) {
+	if !p.refusing() && (p.wrote.IsZero() || time.Since(p.wrote) < pipelineGap) {
 		return
 	}
 	left := 1
-	if p.received = s.in.receiveMore(&left); s.in.start == len(s.in.buf) {
-		p.wrote, s.ending = time.Time{}, s.ending || p.refused
+	switch p.received = s.in.receiveMore(&left); {
+	case s.in.start < len(s.in.buf):
+	case !p.refusing():
+		p.wrote = time.Time{}
+	// Refusals are fast, so a session that has read more since the first one may be ahead of the sender.
+	case p.wrote.IsZero(), s.in.received == p.refusedAfter, time.Since(p.refusedAt) >= pipelineLimit:
+		s.ending = true
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 const (
 	outageReply   = "-" + errOutage + "\r\n"
-	tryAgainReply = "-TRYAGAIN The leader is not known yet, nothing was executed\r\n"
+	tryAgainReply = "-" + errNoLeader + "\r\n"
 )
 
 // patchyGroup has no primary for the batches that begin with the key "down". It refuses them after a delay.
@@ -57,9 +57,18 @@ func TestOutageAfterWriteOfSamePipeline(t *testing.T) {
 		eventually(t, "the write is being refused", func() bool { return g.refusing.Load() == 1 })
 		c.send("INCR down") // It is read long after the first write, but was sent before the last reply.
 		c.want(reply + noChannel + tryAgainReply + tryAgainReply)
-		c.do("INCR down", outageReply)
+		time.Sleep(10 * pipelineGap) // The pause is the input.
+		c.do("INCR n", outageReply)
 		c.closed()
 	}
+}
+
+func TestOutageClosesAfterLastReply(t *testing.T) {
+	_, addr := patchyServer(t)
+	c := dial(t, addr)
+	c.send("INCR n", "UNSUBSCRIBE", "INCR down")
+	c.want(":1\r\n" + noChannel + tryAgainReply)
+	c.closed()
 }
 
 func TestOutageAfterPause(t *testing.T) {

@@ -373,7 +373,7 @@ func (s *Session) close() {
 	s.account()
 	s.tx.discard()
 	s.SetGuest(nil, false)
-	if s.leaveAll(); s.srv.closing.Load() || s.retired.Load() || s.pipeline.refused {
+	if s.leaveAll(); s.srv.closing.Load() || s.retired.Load() || s.pipeline.refusing() {
 		s.linger()
 	}
 	s.conn.Close()
