@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/quorate/quorate/internal/retry"
 )
 
 // If a primary is deposed while an entry is in flight, Raft cannot say whether the next primary will
@@ -18,8 +16,10 @@ import (
 // entry names the term for which it was built, and has no effect in any other (fsm.Effective). The
 // clients can therefore be told that nothing was executed.
 
-// doubtTimeout is how long a former primary waits for the outcome of an entry.
-const doubtTimeout = retry.BudgetTime
+// doubtTimeout is how long a former primary waits for the outcome of an entry. If it has not heard of a
+// later term, the time counts from the proposal. It is then cut off, has already waited for seconds
+// before it stepped down, and its clients are better off elsewhere.
+const doubtTimeout = 4 * time.Second
 
 // termFor returns the term for an entry of reqs. serving is the result of Serving.
 //
@@ -42,7 +42,7 @@ func (g *Group) doubts(b *proposal, err error) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if b.applied || b.left {
+	if b.applied || b.left || g.resigned(b.term) { // The disk or the network of one that resigns has failed.
 		return false
 	}
 	b.behind = nil // The proposer continues with them.
@@ -65,7 +65,8 @@ func (g *Group) resolve(b *proposal) {
 		if passed && !b.skipped && g.unusable == nil {
 			err = ErrNotLeader
 		}
-		return !passed && !b.applied
+		unheard := g.raft.CurrentTerm() == b.term && time.Since(b.began) > doubtTimeout
+		return !passed && !b.applied && !unheard
 	})
 	if _, err = g.settle(b, err); err == errLeft {
 		return

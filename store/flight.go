@@ -96,7 +96,8 @@ func (g *Group) launch(reqs []*request, growth int64) {
 	f.last = b.began
 	wait := g.startApply(entry)
 	g.wg.Go(func() { // Ends when Raft answers, which Replica.Close waits for.
-		if _, err := wait(); !g.doubts(b, err) {
+		_, err := wait()
+		if !g.doubts(b, err) {
 			g.land(b, err)
 		}
 		f.growth.Add(-growth)

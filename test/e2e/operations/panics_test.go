@@ -88,11 +88,11 @@ func TestClientPanic(t *testing.T) {
 }
 
 // TestForwardedWritePanics checks that a panic in the handler of a forwarded write ends the
-// primary, and that the write is reported as uncertain and runs only once.
+// primary, and that the write gets its reply from the log and runs only once.
 func TestForwardedWritePanics(t *testing.T) {
 	c, primary, follower := startPanicking(t, fault.PeerRequest)
-	if r, err := e2e.Ask(c.Addr(follower), "APPEND", "k", fault.PanicMarker); !e2e.Uncertain(r) {
-		t.Errorf("got %q, %v; want UNCERTAIN", r.Raw, err)
+	if r, err := e2e.Ask(c.Addr(follower), "APPEND", "k", fault.PanicMarker); string(r.Raw) != fmt.Sprintf(":%d\r\n", len(fault.PanicMarker)) {
+		t.Errorf("got %q, %v; want the length of the value", r.Raw, err)
 	}
 	wantExit(t, c, primary, fault.PeerRequest)
 	wantValue(t, c.Addr(follower), fault.PanicMarker)
