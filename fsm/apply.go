@@ -100,7 +100,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if m.foreign != nil {
 		nobody.Heard = m.foreign.refused
 	}
-	logged := logRun{m: m, nobody: nobody, seed: seed, last: last}
+	logged := logRun{m: m, nobody: nobody, seed: *seed, last: last}
 	for {
 		ops, err := m.steps.next(knob.ParsedOps.Of(warmSteps))
 		if err != nil {

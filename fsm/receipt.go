@@ -22,7 +22,7 @@ import (
 // does. Every replica would then compute and keep all replies, and they would not cover the reads.
 
 // Receipts holds the receipts of one replica. It survives a replacement of the machine, and is safe
-// for concurrent use. Its lock is a leaf.
+// for concurrent use, because sessions add receipts while entries are applied. Its lock is a leaf.
 type Receipts struct {
 	n        atomic.Int32 // len(byNumber)
 	mu       sync.Mutex
@@ -108,6 +108,9 @@ func (s *Receipts) loseAll() {
 // Release frees the batch after its answer has arrived. The receipt still collects the reply to its
 // last command, which has blocked.
 func (r *Receipt) Release() { r.batch.Store(nil) }
+
+// Lost reports whether the receipt can no longer show what has become of the batch.
+func (r *Receipt) Lost() bool { return r.lost.Load() }
 
 // unit returns the receipt's copy of the batch, or nil if it is no longer of use.
 func (r *Receipt) unit() (u *Unit) {

@@ -16,7 +16,7 @@ import (
 type logRun struct {
 	m      *Machine
 	nobody *resp.Writer
-	seed   *Rand
+	seed   Rand
 	last   uint64 // The index of the previous entry.
 
 	// These describe the current section, which is the part of the entry that belongs to a receipt.
@@ -35,13 +35,13 @@ func (l *logRun) run(op *Op) {
 		l.abort()
 		l.open(op.Raw)
 	case l.receipt == nil:
-		l.m.runOp(op, l.nobody, nil, l.seed, l.last)
+		l.m.runOp(op, l.nobody, nil, &l.seed, l.last)
 		return
 	case l.unit == nil:
 		// The waiter only makes a command behave as one that runs again. If it finds nothing, it does not
 		// reply. Nor does a write-back that is repeated.
 		reply := &resp.Writer{Proto: l.receipt.proto, Room: l.m.room}
-		if l.m.runOp(op, reply, &Waiter{set: &Waiters{}}, l.seed, l.last); reply.Overflows(0) {
+		if l.m.runOp(op, reply, &Waiter{set: &Waiters{}}, &l.seed, l.last); reply.Overflows(0) {
 			reply.Refuse(0, op.noReply())
 		}
 		if len(reply.Buf) > 0 && op.Result.Status != Skipped {
@@ -53,7 +53,7 @@ func (l *logRun) run(op *Op) {
 			l.answer(&whole)
 		} else {
 			l.abort()
-			l.m.runOp(op, l.nobody, nil, l.seed, l.last)
+			l.m.runOp(op, l.nobody, nil, &l.seed, l.last)
 		}
 	}
 	for l.unit != nil && !l.m.interrupted() {
@@ -114,7 +114,7 @@ func (l *logRun) answer(op *Op) {
 	own, w := &u.Ops[i], u.waiterOf(i)
 	u.BeginReply(i)
 	m.flushed = u.Flushed
-	if m.runOp(op, u.Reply, w, l.seed, l.last); u.Reply.Overflows(from) {
+	if m.runOp(op, u.Reply, w, &l.seed, l.last); u.Reply.Overflows(from) {
 		u.Reply.Refuse(from, op.noReply())
 	}
 	if own.Result, m.flushed = op.Result, nil; own.Borrowed != nil {

@@ -250,7 +250,8 @@ func (f *Group) serveTicketUnit(ctx context.Context, from string, req []byte) ([
 	if serving != 0 && serving != t.Term {
 		return binary.BigEndian.AppendUint64([]byte{codeOf(errOtherTerm)}, serving), nil
 	}
-	if serving == 0 || !f.admitted.enter(t.Number) {
+	// An entry names its term only once this node knows the level too.
+	if serving == 0 || !f.fw.n.Map().Level.Has(rules.Tickets) || !f.admitted.enter(t.Number) {
 		return answer{err: store.ErrNotLeader}.append(nil), nil
 	}
 	defer f.admitted.leave(t.Number)

@@ -108,7 +108,8 @@ func (f *Group) beginWait(number uint64, w *remoteWait, waiter *fsm.Waiter, a an
 const formerPrimaryTimeout = 2 * time.Second
 
 // guardWaits finds the blocked commands whose result will not arrive: those at a former primary that
-// hangs with its connections open, and those that the primary no longer lists (wait_orphans.go).
+// hangs with its connections open, and those that the primary no longer lists (wait_orphans.go). It also
+// has commands sent again whose receipts a snapshot has spoiled.
 //
 // Owned by Node. It stops when no remote wait is left, or on shutdown; Close waits.
 func (f *Group) guardWaits() {
@@ -124,6 +125,7 @@ func (f *Group) guardWaits() {
 				leader, known = to.ID, true
 			}
 			var ended []uint64
+			var renewed []*fsm.Waiter
 			mentions := f.fw.n.Map().Level.Has(rules.OrphanedWaits)
 			f.mu.Lock()
 			if len(f.waits) == 0 {
@@ -139,6 +141,8 @@ func (f *Group) guardWaits() {
 				case w.lost, w.waiter == nil && w.ticket != nil: // exchange watches the term until then.
 				case w.unmentioned > forgottenAfter, w.ticket.superseded():
 					ended = append(ended, number)
+				case w.ticket != nil && w.ticket.receipt.Lost(): // It could not survive a failover.
+					renewed = append(renewed, w.waiter)
 				case !known:
 				case w.node == leader:
 					w.late = time.Time{}
@@ -149,6 +153,9 @@ func (f *Group) guardWaits() {
 				}
 			}
 			f.mu.Unlock()
+			for _, waiter := range renewed {
+				waiter.End(fsm.Deposed)
+			}
 			for _, number := range ended {
 				f.finishWait(number, uncertain)
 			}

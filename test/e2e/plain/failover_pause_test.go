@@ -76,6 +76,9 @@ var exactSteps = []func(n int) (commands []string, want string){
 		return []string{"SETRANGE {a}l " + large + " x", "SETRANGE {b}l " + large + " x", "MULTI", "APPEND {a}l x", "APPEND {b}l x", "EXEC"},
 			fmt.Sprint(300_000+n, 300_000+n, " OK QUEUED QUEUED ", 300_001+n, 300_001+n)
 	},
+	func(n int) ([]string, string) { // It locks all keys.
+		return []string{"MULTI", "INCR {a}k", "KEYS {a}k", "KEYS none", "EXEC"}, fmt.Sprint("OK QUEUED QUEUED QUEUED ", n, " {a}k ")
+	},
 	func(int) ([]string, string) {
 		return []string{"SCRIPT LOAD return(1)"}, "930269f31393d0be681588b6ab08dccee7d6bb67"
 	},
@@ -344,6 +347,53 @@ func TestClaimWakesAcrossShards(t *testing.T) {
 		replies, err := sendAll(claimer, "XREADGROUP GROUP g claimer BLOCK 8000 CLAIM 2000 STREAMS a b > >")
 		if got := flat(replies...); !strings.HasPrefix(got, "a 1-0 f v ") {
 			t.Errorf("the claimer got %q, %v", got, err)
+		}
+	})
+}
+
+// TestBlockedOnDeletedEntryRests waits in several shards for a stream whose last entry was deleted.
+func TestBlockedOnDeletedEntryRests(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		addr := startShards(t, 3, 4).Addr(0)
+		conn := e2e.Dial(t, addr, time.Minute)
+		e2e.Must(t, e2e.ErrorOf(sendAll(conn, "XGROUP CREATE a g 0 MKSTREAM", "XGROUP CREATE b g 0 MKSTREAM", "XADD a 1 f v", "XDEL a 1")))
+		entries := func() (n int) {
+			groups, err := e2e.GroupInfo(addr)
+			e2e.Must(t, err)
+			for _, g := range groups {
+				applied, err := strconv.Atoi(g["applied"])
+				e2e.Must(t, err)
+				n += applied
+			}
+			return n
+		}
+		before := entries()
+		r, err := conn.Do(strings.Fields("XREADGROUP GROUP g reader BLOCK 1000 STREAMS a b > >")...)
+		if added := entries() - before; !r.Null || added > 20 {
+			t.Errorf("the reply is %q, %v, after %d log entries", r.Raw, err, added)
+		}
+	})
+}
+
+// TestOutageEndsBusyConnection keeps sending writes without waiting for their replies, as ioredis does.
+func TestOutageEndsBusyConnection(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := startShards(t, 3, 1)
+		last := (e2e.LeaderOf(t, c) + 1) % 3
+		conn := e2e.Dial(t, c.Addr(last), time.Minute)
+		var sender sync.WaitGroup
+		defer sender.Wait()
+		defer conn.Close()
+		sender.Go(func() { // It ends with the connection.
+			for conn.Send("INCR", "n"); conn.Flush() == nil; conn.Send("INCR", "n") {
+				time.Sleep(20 * time.Millisecond)
+			}
+		})
+		e2e.Must(t, errors.Join(e2e.ErrorOf(conn.Receive()), c.Kill((last+1)%3), c.Kill((last+2)%3)))
+		for began := time.Now(); e2e.ErrorOf(conn.Receive()) == nil; {
+			if time.Since(began) > 20*time.Second {
+				t.Fatal("the connection stays open")
+			}
 		}
 	})
 }
