@@ -128,7 +128,9 @@ func (h *History) orders() [][]event {
 				lost.outcome = refused
 				longer = append(longer, slices.Concat([]event{lost}, rest))
 				for at := range len(rest) + 1 {
-					longer = append(longer, slices.Concat(rest[:at], []event{e}, rest[at:]))
+					if at == 0 || !e.unit.commutes(rest[at-1].unit) { // Otherwise it equals the previous order.
+						longer = append(longer, slices.Concat(rest[:at], []event{e}, rest[at:]))
+					}
 				}
 			default:
 				longer = append(longer, slices.Concat([]event{e}, rest))

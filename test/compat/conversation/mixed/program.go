@@ -96,6 +96,15 @@ func (u unit) hasScriptForAllKeys() bool {
 	return slices.ContainsFunc(u.calls, func(c call) bool { return unit{calls: c.inner}.has("*") })
 }
 
+// commutes reports whether two units are plain commands that use different keys, so that their order
+// cannot matter.
+func (u unit) commutes(other unit) bool {
+	plain := func(u unit) bool {
+		return !u.multi && u.wrapper == nil && len(u.calls) == 1 && u.calls[0].inner == nil && len(u.calls[0].keys) > 0 && !u.has("*")
+	}
+	return plain(u) && plain(other) && !slices.ContainsFunc(u.calls[0].keys, func(key string) bool { return slices.Contains(other.calls[0].keys, key) })
+}
+
 func (u unit) writes() bool { return u.any(func(c call) bool { return c.write }) }
 
 func (u unit) is(name string) bool { return !u.multi && u.calls[0].args[0] == name }
