@@ -133,6 +133,22 @@ func TestPubSub(t *testing.T) {
 	if err := c.Restart(owner); err != nil {
 		t.Fatal(err)
 	}
+	poll.True(t, pushLimit, "the owner has its slots again", func() bool { return nodes[owner].Set(ctx, "{k}2", "2", 0).Err() == nil })
+	if err := nodes[owner].SPublish(ctx, "{k}guest", "back").Err(); err != nil {
+		t.Fatal(err)
+	}
+	if m := receive(t, guest); m.Payload != "back" {
+		t.Fatalf("got %v", m)
+	}
+
+	// The subscription ends when its slot migrates.
+	third := nodes[3-owner-heir].ClusterMyID(ctx).Val()
+	if err := nodes[owner].Del(ctx, "{k}1", "{k}2").Err(); err != nil {
+		t.Fatal(err)
+	}
+	if err := nodes[owner].Do(ctx, "CLUSTER", "SETSLOT", nodes[owner].ClusterKeySlot(ctx, "{k}").Val(), "NODE", third).Err(); err != nil {
+		t.Fatal(err)
+	}
 	awaitEnd(t, guest, "{k}guest")
 }
 

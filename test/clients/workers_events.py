@@ -19,6 +19,6 @@ def produce(enqueue):
         try:
             enqueue(n)
             record("put", n)
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 (the test counts every error)
             record("error", repr(error))
         time.sleep(0.2)
