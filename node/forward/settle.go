@@ -166,7 +166,7 @@ func (f *Group) settle(t *ticket, abandoned func() bool) error {
 		return dispatch.Advanced()
 	})
 	for deadline := time.Now().Add(settleTimeout); err == nil; {
-		err = t.replica.AwaitApplied(b.index, retryLimit)
+		err = t.replica.Reach(store.Mark{Index: b.index, Entry: b.term, Term: b.term}, retryLimit)
 		if err != store.ErrNotLeader || f.Here() == nil && f.Leader() == nil || time.Now().After(deadline) {
 			break
 		}
@@ -236,6 +236,9 @@ func (f *Group) serveSettle(ctx context.Context, from string, req []byte) ([]byt
 	empty := &fsm.Unit{}
 	if err := g.Propose(empty); err != nil {
 		return []byte{codeOf(err)}, nil
+	}
+	if g.Serving() != serving { // The sender relies on the term of the entry, which may be a later one.
+		return []byte{codeOf(store.ErrNotLeader)}, nil
 	}
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{0}, serving), empty.Index), nil
 }

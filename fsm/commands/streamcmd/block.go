@@ -22,7 +22,7 @@ func xreadgroupBlocks(args [][]byte) bool {
 // awaitStreams blocks an XREAD or XREADGROUP that has found nothing, if BLOCK was given, and
 // reports whether it did. It replaces "$" with the current last ID.
 func awaitStreams(c *call.ReadCall, r *streamRead) bool {
-	return r.block != noBlock && c.MayBlock() && c.Block(streamWait(c, r))
+	return r.block != noBlock && c.MayBlock() && c.Block(streamWait(c, r, addedAfter))
 }
 
 // resumedWait returns the Wait function of XREAD or XREADGROUP, whose arguments have no "$".
@@ -40,12 +40,13 @@ func resumedWait(grouped bool) func(*call.ReadCall) (call.Wait, bool) {
 			}
 			r.after, r.last = append(r.after, id), append(r.last, last)
 		}
-		return streamWait(c, &r), true
+		return streamWait(c, &r, hasEntryAfter), true
 	}
 }
 
-// streamWait describes the wait of a command whose start IDs are resolved.
-func streamWait(c *call.ReadCall, r *streamRead) call.Wait {
+// streamWait describes the wait of a command whose start IDs are resolved. ready decides whether a
+// stream can serve a command that starts after an ID.
+func streamWait(c *call.ReadCall, r *streamRead, ready func(*keyspace.Stream, keyspace.StreamID) bool) call.Wait {
 	w := call.Wait{Kind: keyspace.KindStream, Keys: r.keys, Timeout: r.block, Only: onlyStream(r.grouped), Group: string(r.group)}
 	w.Args = append(w.Args, c.Args[:len(c.Args)-len(r.ids)]...)
 	if r.grouped {
@@ -61,7 +62,7 @@ func streamWait(c *call.ReadCall, r *streamRead) call.Wait {
 		w.Has = func(_ string, e *keyspace.Entry) bool {
 			g := e.Stream().Group(group)
 			// A missing group ends the wait with an error.
-			return g == nil || hasEntryAfter(e.Stream(), g.LastID) || hasUnread(regions, e.Stream(), g)
+			return g == nil || ready(e.Stream(), g.LastID) || hasUnread(regions, e.Stream(), g)
 		}
 		if r.claims {
 			w.Due = func(e *keyspace.Entry, now int64) int64 { return nextClaimTime(e.Stream().Group(group), minIdle, now) }
@@ -85,14 +86,19 @@ func streamWait(c *call.ReadCall, r *streamRead) call.Wait {
 	}
 	w.Has = func(key string, e *keyspace.Entry) bool {
 		from := starts[key]
-		return from.last && e.Stream().Len() > 0 || !from.last && hasEntryAfter(e.Stream(), from.after)
+		return from.last && e.Stream().Len() > 0 || !from.last && ready(e.Stream(), from.after)
 	}
 	return w
 }
 
-// hasEntryAfter reports whether s has an entry with a greater ID. The last one may have been deleted.
+// addedAfter reports whether an entry with a greater ID was added to s. As in Redis 7.0, that wakes a
+// reader even if the entry has been deleted again.
+func addedAfter(s *keyspace.Stream, id keyspace.StreamID) bool { return id.Less(s.LastID()) }
+
+// hasEntryAfter reports whether s still has such an entry. A command that waits in several shards needs
+// that, because it lines up again if it finds nothing.
 func hasEntryAfter(s *keyspace.Stream, id keyspace.StreamID) bool {
-	return id.Less(s.LastID()) && s.Len() > 0 && id.Less(s.TopID())
+	return addedAfter(s, id) && s.Len() > 0 && id.Less(s.TopID())
 }
 
 // onlyStream returns a function that reduces the arguments of XREAD or XREADGROUP to one stream.
