@@ -279,7 +279,7 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 		// A read must not advance the entry's generator, because other replicas run only the
 		// writes.
 		c.Random, c.Unlogged = seed.Fork(0x5bf03635), true
-		m.silent = m.forReceipt
+		m.silent = m.receipt != nil
 		if op.Cmd.HasEstimate() && m.lacksRoom(op) { // Earlier writes may have changed its needs.
 			c.Error(errNoReply)
 		} else {

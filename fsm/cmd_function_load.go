@@ -84,7 +84,7 @@ func functionLoad(c *frame) {
 
 // logScript passes on what a library writes to the log while it is loaded.
 func (c *frame) logScript(level int, text string) {
-	if f := c.m.ScriptLog; f != nil && !c.Discard && !c.m.forReceipt {
+	if f := c.m.ScriptLog; f != nil && !c.Discard && c.m.receipt == nil {
 		f(level, text)
 	}
 }

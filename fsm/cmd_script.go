@@ -265,7 +265,9 @@ func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Cal
 	}
 	defer c.enter(s)()
 	if !call.Logged {
-		call.Stop = &s.Stop
+		if call.Stop = &s.Stop; c.m.receipt != nil { // SCRIPT KILL may have stopped it at the primary.
+			call.Stop = &c.m.receipt.answered
+		}
 		defer c.m.Scripting.inTurn(call, s)()
 	}
 	mark := c.Mark()
@@ -289,7 +291,7 @@ func (h *scriptHost) conclude(mark int) {
 
 // enter enters a script into those that run; what it returns removes it.
 func (c *frame) enter(s *local.Script) (leave func()) {
-	if c.Discard && s.Logged {
+	if c.Discard && s.Logged || c.m.receipt != nil {
 		return func() {} // of another replica, or of another time
 	}
 	s.Shard, s.Since = c.m.Stats, c.Time

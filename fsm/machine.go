@@ -109,16 +109,16 @@ type entryState struct {
 	shardAnswers   []answered    // The other shards' answers to KEYS, DBSIZE and similar commands.
 
 	// These describe the running batch and its current operation.
-	client     int64 // The client's ID, if it is connected to this node.
-	flushed    *bool // Unit.Flushed; may be nil.
-	ordering   ordering
-	forReceipt bool       // It gets a reply only for a Receipt.
-	silent     bool       // Its current command is a read, which the primary has run too.
-	savepoint  *savepoint // Set if the operation may have to be rolled back.
-	withheld   withheldKeys
-	inTx       bool
-	tx         txScope
-	streaming  bool // The commands come from a followed server or from another region.
+	client    int64 // The client's ID, if it is connected to this node.
+	flushed   *bool // Unit.Flushed; may be nil.
+	ordering  ordering
+	receipt   *Receipt   // Set if it gets a reply only for that receipt.
+	silent    bool       // Its current command is a read, which the primary has run too.
+	savepoint *savepoint // Set if the operation may have to be rolled back.
+	withheld  withheldKeys
+	inTx      bool
+	tx        txScope
+	streaming bool // The commands come from a followed server or from another region.
 
 	// These are added to Stats after the entry, because an atomic addition per command is slow.
 	changed, hits, misses int64

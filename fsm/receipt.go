@@ -34,9 +34,10 @@ type Receipt struct {
 	// Close ends the collection. It may be called repeatedly.
 	Close func()
 
-	proto int
-	batch atomic.Pointer[func() *Unit] // Decodes the batch once. It is nil after Release.
-	lost  atomic.Bool                  // The replica has skipped entries, or one did not match the batch.
+	proto    int
+	batch    atomic.Pointer[func() *Unit] // Decodes the batch once. It is nil after Release.
+	lost     atomic.Bool                  // The replica has skipped entries, or one did not match the batch.
+	answered atomic.Bool                  // Nobody needs the batch's replies any more. It stops a read-only script.
 
 	// Guarded by the shard's lock, as is the decoded batch.
 	reached int          // The operations that have been answered, or have blocked.
@@ -60,7 +61,11 @@ func (s *Receipts) Expect(number uint64, proto int, decode func() *Unit) *Receip
 		}
 		return u
 	}
-	r := &Receipt{proto: proto, Close: func() { s.set(number, nil) }}
+	r := &Receipt{proto: proto}
+	r.Close = func() {
+		r.answered.Store(true)
+		s.set(number, nil)
+	}
 	r.batch.Store(&batch)
 	s.set(number, r)
 	return r
@@ -107,7 +112,10 @@ func (s *Receipts) loseAll() {
 
 // Release frees the batch after its answer has arrived. The receipt still collects the reply to its
 // last command, which has blocked.
-func (r *Receipt) Release() { r.batch.Store(nil) }
+func (r *Receipt) Release() {
+	r.answered.Store(true)
+	r.batch.Store(nil)
+}
 
 // Lost reports whether the receipt can no longer show what has become of the batch.
 func (r *Receipt) Lost() bool { return r.lost.Load() }

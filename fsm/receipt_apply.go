@@ -69,7 +69,7 @@ func (l *logRun) run(op *Op) {
 
 // begin begins a section, or only ends the current one if r is nil.
 func (l *logRun) begin(r *Receipt, u *Unit, end int) {
-	l.receipt, l.unit, l.end, l.m.forReceipt = r, u, end, r != nil
+	l.receipt, l.unit, l.end, l.m.receipt = r, u, end, r
 }
 
 // abort ends the current section early. Unless the entry was interrupted, that means that its

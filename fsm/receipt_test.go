@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -222,5 +223,31 @@ func TestReceipts(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { test(newLogPair(t)) })
+	}
+}
+
+// TestReceiptStopsScript has the sender apply a batch whose read-only script was killed at the primary.
+// The script must neither make the sender busy nor outlive the primary's answer.
+func TestReceiptStopsScript(t *testing.T) {
+	running, started := &Running{}, make(chan struct{})
+	sender := New(Options{Databases: 1, Running: running})
+	u := &Unit{Reply: &resp.Writer{Proto: 2}, Ops: []Op{step(t, 0, "SET", "k", "v"), step(t, 0, "EVAL_RO", "while true do end", "0")}}
+	u, r := sendTo(sender, u, 7, nil)
+	r.unit().Ops[1].Before = func() { close(started) }
+	entry, _ := AppendUnit(AppendHeader(nil, Header{Rules: rules.Newest, Time: 1000}), u, 0, 1000, 0)
+	applied := make(chan error)
+	go func() { applied <- sender.Apply(1, entry, nil) }()
+	<-started
+	for range 1000 {
+		if runtime.Gosched(); running.Any() {
+			t.Fatal("the script counts as running")
+		}
+	}
+	r.Close()
+	if err := <-applied; err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := r.Answer(); !bytes.Contains(got.Reply.Buf, []byte("killed")) {
+		t.Errorf("the replies are %q", got.Reply.Buf)
 	}
 }

@@ -237,7 +237,7 @@ func (h *scriptHost) Permitted(args [][]byte) bool {
 func (h *scriptHost) Log(level int, text string) {
 	f := h.read.m.ScriptLog
 	switch {
-	case f == nil || h.read.Discard || h.read.m.forReceipt:
+	case f == nil || h.read.Discard || h.read.m.receipt != nil:
 	case h.read.holder() != nil:
 		h.read.holder().hold(len(text), func() { f(level, text) })
 	default:
