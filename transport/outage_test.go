@@ -99,3 +99,32 @@ func TestBlockedCommandOutlastsOutage(t *testing.T) {
 type lastingFake struct{ *fakeGroup }
 
 func (lastingFake) OutlivesLeader() bool { return true }
+
+// TestResumedReadKeepsItsPosition adds an entry while a reader is between two primaries.
+func TestResumedReadKeepsItsPosition(t *testing.T) {
+	g := &gapGroup{lastingFake: lastingFake{newFakeGroup(fsm.Options{})}}
+	s, addr := startServer(t, Options{Router: plainRouter{g}})
+	reader := dial(t, addr)
+	reader.send("XREAD BLOCK 0 STREAMS s $")
+	waiting(t, s, 1)
+	g.gap.Store(true)
+	g.m.Waiting.Waiters().Drop(fsm.Deposed)
+	dial(t, addr).do("XADD s 1-1 f v", "$3\r\n1-1\r\n")
+	g.gap.Store(false)
+	if got := reader.value(); got != "*[*[$s *[*[$1-1 *[$f $v]]]]]" {
+		t.Errorf("the reader got %s", got)
+	}
+}
+
+// gapGroup has no primary for blocking commands while gap is set.
+type gapGroup struct {
+	lastingFake
+	gap atomic.Bool
+}
+
+func (g *gapGroup) Do(u *fsm.Unit) error {
+	if u.Waiter != nil && g.gap.Load() {
+		return store.ErrNotLeader
+	}
+	return g.lastingFake.Do(u)
+}

@@ -372,7 +372,12 @@ func (c *cluster) coordinator() (shard uint32, primary int) {
 
 // TestScriptBatchOfUnknownOutcome crashes the coordinating primary when its followers have the entry.
 func TestScriptBatchOfUnknownOutcome(t *testing.T) {
-	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+	t.Run("from the log", func(t *testing.T) { crashDuringScriptBatch(t, rules.Newest) })
+	t.Run("without tickets", func(t *testing.T) { crashDuringScriptBatch(t, rules.Tickets-1) })
+}
+
+func crashDuringScriptBatch(t *testing.T, level rules.Level) {
+	onShards(t, 4, level, func(t *testing.T, c *cluster) {
 		shard, primary := c.coordinator()
 		client := c.nodeAt((primary + 1) % 3)
 		c.settled()
