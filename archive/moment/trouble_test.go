@@ -251,3 +251,22 @@ func withInnerLog(t *testing.T) (*world, memory) {
 		}
 	}
 }
+
+// TestEntryOfDamagedFile checks that an entry which cannot be parsed counts as damage if, and only if,
+// the checksum at the end of its file is wrong.
+func TestEntryOfDamagedFile(t *testing.T) {
+	_, m := withInnerLog(t)
+	name := logsOf(m, 2)[1]
+	for _, want := range []error{fsm.ErrEntry, errAgain} {
+		a := open(t, m)
+		g, err := a.groupOf(2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := g.logs[slices.IndexFunc(g.logs, func(f *file) bool { return f.name == name })]
+		if _, err = a.records(t.Context(), f, func(archive.Record) error { return fsm.ErrEntry }); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+		m[name][len(m[name])-1] ^= 1
+	}
+}

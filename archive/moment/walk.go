@@ -146,7 +146,8 @@ func (a *Archive) pick(g *group, index, term uint64, read map[*file]bool) (best 
 }
 
 // records calls visit with each record of a file. After errStopWalk, it still reads the rest to
-// verify the checksum, and then returns true.
+// verify the checksum, and then returns true. It also does that after an error of visit, which may be the
+// result of damage that only the checksum shows.
 func (a *Archive) records(ctx context.Context, f *file, visit func(r archive.Record) error) (enough bool, err error) {
 	c, err := a.open(ctx, f)
 	if err != nil {
@@ -158,16 +159,17 @@ func (a *Archive) records(ctx context.Context, f *file, visit func(r archive.Rec
 	}
 	defer r.Close()
 	a.reading = f
+	var failed error
 	for {
 		rec, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			f.whole = true
-			return enough, a.finishRead(ctx, f, c, nil)
+			return enough, errors.Join(failed, a.finishRead(ctx, f, c, nil))
 		}
 		if err != nil || ctx.Err() != nil {
 			return false, a.finishRead(ctx, f, c, err)
 		}
-		if enough {
+		if enough || failed != nil {
 			continue
 		}
 		switch err := visit(rec); {
@@ -176,7 +178,7 @@ func (a *Archive) records(ctx context.Context, f *file, visit func(r archive.Rec
 		case errors.Is(err, archive.ErrDamaged):
 			return false, a.finishRead(ctx, f, c, err)
 		case err != nil:
-			return false, errors.Join(err, c.body.Close())
+			failed = err
 		}
 	}
 }
