@@ -116,20 +116,20 @@ func Open(o Options) (*Node, error) {
 	n.lock = lock
 	n.Pace.Stir() // Check frequently at first, so that the nodes find each other soon.
 	if err := membership.FinishJoining(o.Dir); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, unlock(lock))
 	}
 	if _, err := offline.FinishLocked(o.Dir, nil); err != nil {
-		return nil, errors.Join(fmt.Errorf("resume the recovery: %w", err), lock.Close())
+		return nil, errors.Join(fmt.Errorf("resume the recovery: %w", err), unlock(lock))
 	}
 	if err = storage.RetryWhileDiskFull(func() error { return n.core.LoadIdentity(mode) }); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, unlock(lock))
 	}
 	if n.core.Options.Files == nil {
 		n.core.Disk = store.NewDisk(o.Dir, o.DiskLimit, o.MinFree, o.Fatal, o.OnSync, n.reportRoom)
 	}
 	if n.core.CurrentCluster() != "" && !o.Cluster { // The node became clustered at run time.
 		if err := n.core.CompletePeerOptions(); err != nil {
-			return nil, errors.Join(fmt.Errorf("the data in %s belongs to a node of a multi-node server: %w", o.Dir, err), lock.Close())
+			return nil, errors.Join(fmt.Errorf("the data in %s belongs to a node of a multi-node server: %w", o.Dir, err), unlock(lock))
 		}
 	}
 	n.Memory.NoteInitialReplicas()
@@ -264,7 +264,7 @@ func (n *Node) Close() error {
 	if n.core.Disk != nil {
 		n.core.Disk.Close()
 	}
-	return errors.Join(append(errs, n.lock.Close())...)
+	return errors.Join(append(errs, unlock(n.lock))...)
 }
 
 // Ready waits until the node can answer clients. A standalone node must first replay its log and
@@ -328,3 +328,10 @@ func (n *Node) Releases() string {
 // SetFsync changes appendfsync at run time. After an error, either the policy is unchanged or the
 // log has failed and stops the node. Bolt logs are always synced.
 func (n *Node) SetFsync(p wal.Sync) error { return n.replicas.SetFsync(p) }
+
+// unlock releases the lock of a data directory. Closing the file would not suffice while a child process
+// that is just starting still has a copy of its descriptor.
+func unlock(lock *os.File) error {
+	_ = unix.Flock(int(lock.Fd()), unix.LOCK_UN) // It fails only if the file is closed, as Close reports.
+	return lock.Close()
+}
