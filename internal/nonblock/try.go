@@ -87,36 +87,20 @@ func Await(c net.Conn) error {
 
 // Arrived reports whether something that has arrived on c waits to be read.
 func Arrived(c net.Conn) (yes bool) {
-	sc, ok := c.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := sc.SyscallConn()
-	if err != nil {
-		return false
-	}
-	err = raw.Control(func(fd uintptr) {
+	inspect(c, func(fd int) {
 		var b [1]byte
-		n, _, failure := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK) // the socket doesn't block
+		n, _, failure := syscall.Recvfrom(fd, b[:], syscall.MSG_PEEK) // the socket doesn't block
 		yes = failure == nil && n > 0
 	})
-	return yes && err == nil
+	return yes
 }
 
 // First returns the first byte that has arrived on c and waits to be read, 0 if none does.
 func First(c net.Conn) byte {
 	var b [1]byte
-	sc, ok := c.(syscall.Conn)
-	if !ok {
-		return 0
-	}
-	raw, err := sc.SyscallConn()
-	if err != nil {
-		return 0
-	}
 	n := 0
-	err = raw.Control(func(fd uintptr) { n, _, _ = syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK) }) // the socket doesn't block
-	if err != nil || n < 1 {
+	inspect(c, func(fd int) { n, _, _ = syscall.Recvfrom(fd, b[:], syscall.MSG_PEEK) }) // the socket doesn't block
+	if n < 1 {
 		return 0
 	}
 	return b[0]

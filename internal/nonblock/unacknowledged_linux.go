@@ -2,7 +2,6 @@ package nonblock
 
 import (
 	"net"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,16 +10,8 @@ import (
 // Unacknowledged reports whether TCP is retransmitting data on c, and has had no acknowledgment for
 // at least d. The other machine's kernel acknowledges data even while its process is busy or stopped.
 func Unacknowledged(c net.Conn, d time.Duration) (yes bool) {
-	sc, ok := c.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := sc.SyscallConn()
-	if err != nil {
-		return false
-	}
-	_ = raw.Control(func(fd uintptr) { // It fails only if c is closed.
-		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	inspect(c, func(fd int) {
+		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 		yes = err == nil && info.Retransmits > 0 && int64(info.Last_ack_recv) >= d.Milliseconds()
 	})
 	return yes
