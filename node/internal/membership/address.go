@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"time"
 
@@ -43,6 +44,7 @@ func (ad *Addresses) AddressLoop() {
 	s := newSearch(ad)
 	for {
 		rarely := s.look(ctx)
+		ad.lookForDuplicate()
 		ad.rename(s)
 		ad.reportAddress(ctx, s)
 		// The round has returned the delay until the next. Pace shortens that to at most a second
@@ -56,6 +58,40 @@ func (ad *Addresses) AddressLoop() {
 		case <-next:
 		}
 	}
+}
+
+// lookForDuplicate ends this process if it has no leader, and its peers have found another process with
+// its identity. Of two such processes, the peers use only one, and they may change to it at any time.
+func (ad *Addresses) lookForDuplicate() {
+	if c := ad.n.Control(); c != nil {
+		if leader, _ := c.Leader(); leader != "" {
+			return
+		}
+	}
+	for _, place := range ad.book.places(ad.n.ID()).hints {
+		_, _ = ad.isAt(place) // Any other result means that the hint is outdated, or is this process.
+	}
+}
+
+// isAt reports whether this process responds at addr, and if not, why. It does not return if
+// another process with this node's identity responds.
+func (ad *Addresses) isAt(addr string) (bool, error) {
+	if addr == "" {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	var h core.Hello
+	err := ad.n.Call(ctx, "", addr, core.SvcHello, struct{}{}, &h)
+	switch {
+	case err != nil:
+		return false, err
+	case h.Process == ad.n.ProcessID:
+		return true, nil
+	case h.Node == ad.n.ID():
+		ad.n.Options.Fatal(fmt.Errorf("another process is running as node %s at %s: %s is a copy of its data", h.Node, addr, ad.n.Options.Dir))
+	}
+	return false, fmt.Errorf("node %s responds at that address", h.Node)
 }
 
 // Renamed signals that the advertised address may have changed. It does not block.

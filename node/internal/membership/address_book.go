@@ -196,9 +196,6 @@ func (ad *Addresses) AnswerHello(from string, who core.HelloRequest) (up []strin
 	return up, nil
 }
 
-// hintsFor returns the addresses at which peers have found a node.
-func (ad *Addresses) hintsFor(id string) []string { return ad.book.places(id).hints }
-
 // replace sets the discovered addresses and host names, and reports whether they changed.
 func (b *book) replace(found, names map[string]string) bool {
 	b.mu.Lock()

@@ -39,7 +39,7 @@ type (
 	bootstrapAddresses interface {
 		askAll(ctx context.Context, places map[string]bool, missing []string) (map[string]core.Hello, map[string]error)
 		entryIn(answers map[string]core.Hello, before core.Address) core.Address
-		hintsFor(node string) []string
+		isAt(addr string) (bool, error)
 	}
 	bootstrapJoin interface {
 		enter(cluster string, founding *slots.Image) error
@@ -135,14 +135,9 @@ func (bt *Bootstrap) lookForSelf() {
 		default:
 		}
 		addr := bt.knownAs()
-		here, err := bt.isAt(addr)
+		here, err := bt.addresses.isAt(addr)
 		if here {
 			return
-		}
-		for _, place := range bt.addresses.hintsFor(bt.n.ID()) {
-			if place != addr {
-				_, _ = bt.isAt(place) // Exits the process if it finds a duplicate.
-			}
 		}
 		leader, others := "", false
 		if c := bt.n.Control(); c != nil {
@@ -165,27 +160,6 @@ func (bt *Bootstrap) lookForSelf() {
 			return
 		}
 	}
-}
-
-// isAt reports whether this process responds at addr, and if not, why. It does not return if
-// another process with this node's identity responds.
-func (bt *Bootstrap) isAt(addr string) (bool, error) {
-	if addr == "" {
-		return false, nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	var h core.Hello
-	err := bt.n.Call(ctx, "", addr, core.SvcHello, struct{}{}, &h)
-	switch {
-	case err != nil:
-		return false, err
-	case h.Process == bt.n.ProcessID:
-		return true, nil
-	case h.Node == bt.n.ID():
-		bt.n.Options.Fatal(fmt.Errorf("another process is running as node %s at %s: %s is a copy of its data", h.Node, addr, bt.n.Options.Dir))
-	}
-	return false, fmt.Errorf("node %s responds at that address", h.Node)
 }
 
 // knownAs returns the peer address that the cluster has for this node, or "" if it is not known
