@@ -333,10 +333,12 @@ func (s *server) close() error {
 	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	liftLimit := n.Forwarder.LimitRetries(drain)
-	s.regions.Close() // clients may wait for another region
+	closeRegions := sync.OnceFunc(s.regions.Close)
+	context.AfterFunc(drain, closeRegions) // Clients may wait for a region that does not answer.
 	if err := clients.Close(drain); err != nil {
 		log.Warn("client connections were closed before their commands finished", "reason", err)
 	}
+	closeRegions()
 	liftLimit() // the final RDB file may need to wait for an election
 	var err error
 	if s.pages != nil {

@@ -87,13 +87,23 @@ func (s *Session) withdrawIfForbidden() (done bool) {
 	})
 }
 
+// withdraws implements fsm.Unit.Withdrawn.
+func (s *Session) withdraws() bool { return s.auth.blocking.withdrawn.Load() || s.srv.closing.Load() }
+
 // doPermitted runs a batch. A blocking command that waits in another region does so inside Do, as
-// the batch's only operation. If it is withdrawn there, it is refused or sent with the new rules.
+// the batch's only operation. If it is withdrawn there, it is refused or sent with the new rules. If
+// the server is closing, it ends like a local wait instead.
 func (s *Session) doPermitted(g Group, u *fsm.Unit) error {
 	for {
 		err := g.Do(u)
-		if !errors.Is(err, store.ErrAbandoned) || !s.auth.blocking.withdrawn.Load() || s.killed.Load() {
+		if !errors.Is(err, store.ErrAbandoned) || u.Waiter == nil || !s.withdraws() || s.killed.Load() {
 			return err
+		}
+		if s.srv.closing.Load() {
+			u.Waiter = u.Waiter.Again()
+			u.Waiter.Elsewhere(u.Ops[0].Slot, 0, func(fsm.End) {})
+			u.Waiter.Finish(fsm.Left, nil, 0, nil)
+			return nil
 		}
 		if refusal := s.reauthorize(&u.Ops[0]); refusal != "" {
 			u.Reply.Error(refusal)

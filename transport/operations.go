@@ -35,7 +35,7 @@ func (s *Session) operation(node *Node, args [][]byte, slot int) fsm.Op {
 // batches.
 func (s *Session) newUnit(reply *resp.Writer, ops ...fsm.Op) fsm.Unit {
 	return fsm.Unit{Ops: ops, Reply: reply, Client: s.id, Nearby: s.readonly,
-		Withdrawn: s.auth.blocking.withdrawn.Load, AnswerQuery: s.srv.answerQuery}
+		Withdrawn: s.withdraws, AnswerQuery: s.srv.answerQuery}
 }
 
 // complete retries the operations of a batch that run has not completed. Their replies begin at mark.
