@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/quorate/quorate/slots"
 )
 
 // If a primary is deposed while an entry is in flight, Raft cannot say whether the next primary will
-// commit it. The replica then keeps the entry's clients waiting, and finds out as a follower. If it
+// commit it. The replica then keeps the entry's clients waiting, and learns the outcome as a follower. If it
 // applies the entry, they get their replies as usual.
 //
 // Otherwise, it waits until it has applied an entry of a later term. Terms never decrease along the log,
@@ -20,6 +22,25 @@ import (
 // later term, the time counts from the proposal. It is then cut off, has already waited for seconds
 // before it stepped down, and its clients are better off elsewhere.
 const doubtTimeout = 4 * time.Second
+
+// restartTimeout replaces the usual limits on that wait while the shard lacks a majority because
+// processes have exited. No other node can serve the client then, and workers exit on ErrUncertain.
+const restartTimeout = 30 * time.Second
+
+// AwaitsRestart reports whether a write that has been in doubt since the given time should keep
+// waiting for its outcome; see restartTimeout.
+func (r *Replica) AwaitsRestart(since time.Time) bool {
+	if r.opt.Restarting == nil || time.Since(since) > restartTimeout {
+		return false
+	}
+	others, need := r.voters()
+	for _, s := range others {
+		if !r.opt.Restarting(slots.NodeOf(string(s.ID))) {
+			need--
+		}
+	}
+	return need > 0
+}
 
 // termFor returns the term for an entry of reqs. serving is the result of Serving.
 //
@@ -46,27 +67,28 @@ func (g *Group) doubts(b *proposal, err error) bool {
 		return false
 	}
 	b.behind = nil // The proposer continues with them.
-	// Owned by Group. It ends after doubtTimeout, or when g.stopped closes; Close waits.
+	// Owned by Group. It ends after a timeout, or when g.stopped closes; Close waits.
 	g.wg.Go(func() { g.resolve(b) })
 	return true
 }
 
 // resolve answers the clients of an entry that was in flight when its term ended.
 func (g *Group) resolve(b *proposal) {
-	err := ErrUncertain
-	later := uint64(0)                                             // A committed entry of a later term.
-	_ = g.awaitApplied(time.Now().Add(doubtTimeout), func() bool { // After a timeout, err remains.
+	err, began := ErrUncertain, time.Now()
+	later := uint64(0)                                          // A committed entry of a later term.
+	_ = g.awaitApplied(began.Add(restartTimeout), func() bool { // After a timeout, err remains.
 		if at := g.raft.CommitIndex(); later == 0 && g.termOf(at) > b.term {
 			later = at
 		}
 		passed := later != 0 && !g.lacks(later)
+		unheard := g.raft.CurrentTerm() == b.term && time.Since(b.began) > doubtTimeout
+		late := (unheard || time.Since(began) > doubtTimeout) && !g.AwaitsRestart(began)
 		g.mu.RLock()
 		defer g.mu.RUnlock()
 		if passed && !b.skipped && g.unusable == nil {
 			err = ErrNotLeader
 		}
-		unheard := g.raft.CurrentTerm() == b.term && time.Since(b.began) > doubtTimeout
-		return !passed && !b.applied && !unheard
+		return !passed && !b.applied && !late
 	})
 	if _, err = g.settle(b, err); err == errLeft {
 		return

@@ -96,9 +96,9 @@ type allGroups struct {
 // fsm.Unit.Missing. The session waits for that much memory, and then repeats the read.
 var errMeasured = errors.New("the reply was only measured")
 
-// broadcast runs a batch that consists of one operation for all shards. A failure becomes the
-// operation's error reply.
-func (s *Shards) broadcast(u *fsm.Unit) {
+// broadcast runs a batch that consists of one operation for all shards. It returns an error only in
+// an outage; see fail.
+func (s *Shards) broadcast(u *fsm.Unit) error {
 	how := broadcastModes[u.Ops[0].Cmd]
 	if u.Ops[0].Tx != nil {
 		how = broadcastMode{run: (*allGroups).transaction, held: true}
@@ -107,8 +107,7 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 	if e.measure = u.Measure; how.held {
 		h, err := s.hold(u.Budget)
 		if err != nil {
-			e.answer(nil, err)
-			return
+			return e.fail(err)
 		}
 		defer h.release()
 		e.hold, e.measure = h, 0
@@ -119,16 +118,31 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 				op.Result.Status = fsm.Skipped
 			}
 		}
-		return
+		return nil
 	}
 	reply, err := how.run(e, &u.Ops[0])
-	if errors.Is(err, errMeasured) {
-		return
+	switch {
+	case errors.Is(err, errMeasured):
+		return nil
+	case err != nil && !how.held:
+		return e.fail(err)
 	}
 	e.answer(reply, err)
 	if how.repeat && err != nil && !errors.Is(err, store.ErrUncertain) && !errors.Is(err, store.ErrClosed) {
 		u.Ops[0].Result.Status = fsm.Skipped
 	}
+	return nil
+}
+
+// fail makes err the operation's reply, unless a shard has no primary in plain mode. It then returns
+// err, so that the session reports the outage as it does for a command of one shard.
+func (e *allGroups) fail(err error) error {
+	outage := errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum)
+	if outage && !errors.Is(err, errSlotsMoving) && !e.s.fw.opt.Cluster {
+		return err
+	}
+	e.answer(nil, err)
+	return nil
 }
 
 // answer gives the only operation of e.u its reply and its result.

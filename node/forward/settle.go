@@ -59,7 +59,7 @@ var errOtherTerm = errors.New("the ticket is for another term")
 // the wait for the local replica, while that has a primary.
 const settleTimeout = time.Minute
 
-// ticket is an attempt of this node whose outcome the local replica can find out.
+// ticket is an attempt of this node whose outcome the local replica can determine.
 type ticket struct {
 	fsm.BatchTicket
 	replica *store.Group
@@ -128,8 +128,9 @@ func (f *Group) recoverAnswer(t *ticket, sent *fsm.Unit) (a answer, err error) {
 	if t == nil || sent.Abandoned != nil && sent.Abandoned() {
 		return a, store.ErrUncertain
 	}
+	began, blocks := time.Now(), sent.Waiter != nil && sent.Abandoned != nil
 	for err = f.settle(t, sent.Abandoned); err != nil; err = f.settle(t, sent.Abandoned) {
-		if err != store.ErrNotLeader || sent.Waiter == nil || sent.Abandoned == nil {
+		if err != store.ErrNotLeader || !blocks && !t.replica.AwaitsRestart(began) {
 			return a, store.ErrUncertain
 		}
 	}

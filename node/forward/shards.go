@@ -122,8 +122,7 @@ func (s *Shards) onceAt(u *fsm.Unit, shards []uint32, do func(*Group, *fsm.Unit)
 	// If the operation already holds the lock on all keys (Held), runLocked has supplied what it
 	// needs from all shards, and it is routed like any other.
 	case isBroadcast(&u.Ops[0]) && u.Held == 0:
-		s.broadcast(u)
-		return nil
+		return s.broadcast(u)
 	case shards[0] != several:
 		return s.divide(u, shards, writes, do)
 	case !s.fw.opt.Cluster && isDivisible(&u.Ops[0]):

@@ -17,7 +17,7 @@ import (
 // disconnect, that node asks the primary to end the wait. Only the primary decides a race between
 // that request and a push, so the race cannot lose a popped element.
 //
-// If the result does not arrive, this node finds out from its log whether the command has been served
+// If the result does not arrive, this node determines from its log whether the command has been served
 // (settle.go). Otherwise, the session sends it again. A worker that merely waits for a job must not get
 // an error, so the node keeps trying while the shard has no primary.
 

@@ -26,6 +26,7 @@ type link struct {
 	conn    atomic.Pointer[outgoing]  // nil if not connected
 	dropped atomic.Bool               // see Dropped
 	dialing atomic.Pointer[time.Time] // see dialNetwork
+	refused atomic.Pointer[time.Time] // see Refused
 	idle    int                       // guarded by m.mu: monitor ticks without use
 
 	mu      sync.Mutex

@@ -44,11 +44,23 @@ func (m *Mux) Dropped(nodeID, addr string) bool {
 	return m.link(m.opts.Resolve(nodeID, addr)).dropped.Load()
 }
 
-// dialNetwork opens a connection, and records since when such attempts have had no answer.
+// Refused reports whether a node's machine has refused a connection within d, which shows that the
+// node's process was not running.
+func (m *Mux) Refused(nodeID, addr string, d time.Duration) bool {
+	at := m.link(m.opts.Resolve(nodeID, addr)).refused.Load()
+	return at != nil && time.Since(*at) < d
+}
+
+// dialNetwork opens a connection. It records since when such attempts have had no answer, and when the
+// last one was refused.
 func (l *link) dialNetwork(ctx context.Context) (net.Conn, error) {
 	l.dialing.CompareAndSwap(nil, new(time.Now()))
 	conn, err := l.m.opts.Network.Dial(ctx, l.addr)
-	if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+	refused := errors.Is(err, syscall.ECONNREFUSED)
+	if refused {
+		l.refused.Store(new(time.Now()))
+	}
+	if err == nil || refused {
 		l.dialing.Store(nil)
 	}
 	return conn, err

@@ -10,6 +10,7 @@ import (
 type FailureHandler interface {
 	HandleStall(led *store.Replica)
 	HandleReplacement(formerLeader string)
+	ExpectsRestart(node string) bool
 }
 
 // SetFailureHandler must be called before any replica is opened.
@@ -25,6 +26,7 @@ func (c *Core) ReplicaOptions(group uint32) store.ReplicaOptions {
 		Timeout: c.Options.Timeout, Silence: c.SilenceTimeout, Fast: c.FastFailover, OnLeaderKnown: c.Pace.Stir}
 	if c.failures != nil {
 		o.OnStalled, o.OnReplaced = c.failures.HandleStall, c.failures.HandleReplacement
+		o.Restarting = c.failures.ExpectsRestart
 	}
 	return o
 }

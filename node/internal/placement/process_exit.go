@@ -66,6 +66,13 @@ func (ld *Leadership) HandleDisconnect(id string) {
 	}
 }
 
+// ExpectsRestart implements store.ReplicaOptions.Restarting. It stays true while a restarted process
+// joins the next election. A node that is stopping does not wait for others.
+func (ld *Leadership) ExpectsRestart(id string) bool {
+	to := ld.n.Map().Nodes[id]
+	return to != nil && !ld.IsLeaving() && ld.n.Mux.Refused(id, to.PeerAddr(), retry.BudgetTime)
+}
+
 // ledBy returns the local replicas of the groups that the given node leads.
 func (ld *Leadership) ledBy(id string) (led []*store.Replica) {
 	for _, g := range ld.n.Groups() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -162,9 +163,8 @@ func repeat(t *testing.T, addr string, steps []func(*wire.Conn) error) (advance 
 	}
 	return func() {
 			for i := range steps {
-				for goal := runs[i].Load() + 2; runs[i].Load() < goal && !ended[i].Load(); {
-					time.Sleep(time.Millisecond)
-				}
+				goal := runs[i].Load() + 2
+				poll.True(t, 2*time.Minute, "each client advances", func() bool { return runs[i].Load() >= goal || ended[i].Load() })
 			}
 		}, func() error {
 			stopped.Store(true)
@@ -310,7 +310,8 @@ func TestOutageLooksLikeRestart(t *testing.T) {
 					}
 					awaitBlocked(t, c.Addr(last), len(consumers))
 					e2e.Must(t, errors.Join(c.Kill((last+1)%3), c.Kill((last+2)%3)))
-					for _, first := range []string{"GET {a}n", "GET {a}n", "INCR {a}n"} {
+					for _, first := range []string{"GET {a}n", "GET {a}n", "INCR {a}n", "SCRIPT LOAD return(1)", "SCRIPT EXISTS none",
+						"DBSIZE", "SCAN 0", "FLUSHALL", "MSET {a}n 5 {b}n 5"} {
 						conn := e2e.Dial(t, c.Addr(last), time.Minute)
 						replies, err := sendAll(conn, first, "GET {b}n")
 						if got := flat(replies...); strings.Count(got, "LOADING ") != 2 || e2e.ErrorOf(conn.Receive()) == nil {
@@ -326,6 +327,50 @@ func TestOutageLooksLikeRestart(t *testing.T) {
 					}
 					if n := e2e.Text(t, c.Addr(last), "INCR", "{a}n"); n != "1" {
 						t.Errorf("a refused write has run: the counter is %s", n)
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestRestartOfMajorityGivesExactReplies kills both other nodes of busy clients, and restarts them after
+// an outage that outlasts the usual wait for an outcome. A write that was in progress must get its reply.
+func TestRestartOfMajorityGivesExactReplies(t *testing.T) {
+	for _, shards := range []int{1, 4} {
+		for offset, role := range []string{"primary", "replica"} {
+			t.Run(fmt.Sprint(shards, " shards, ", role), func(t *testing.T) {
+				simulation.Run(t, func(t *testing.T) {
+					c := startShards(t, 3, shards)
+					last := (e2e.LeaderOf(t, c) + offset) % 3
+					var steps []func(*wire.Conn) error
+					answered := make([]int, 12)
+					for i := range answered {
+						commands := []string{"MULTI", fmt.Sprint("INCR {a}", i), fmt.Sprintf("INCR {%c}other%d", 'a'+i%3, i), "EXEC"}
+						steps = append(steps, func(conn *wire.Conn) error {
+							replies, err := sendAll(conn, commands...)
+							if err == nil {
+								if err = replyError(replies[3]); err == nil {
+									answered[i]++
+								}
+							}
+							return err
+						})
+					}
+					advance, stop := repeat(t, c.Addr(last), steps)
+					advance()
+					e2e.Must(t, errors.Join(c.Kill((last+1)%3), c.Kill((last+2)%3)))
+					for range 3 { // Each waits five seconds for a primary.
+						e2e.Must(t, e2e.ErrorOf(sendAll(e2e.Dial(t, c.Addr(last), time.Minute), "GET {a}0")))
+					}
+					e2e.Must(t, errors.Join(c.Restart((last+1)%3), c.Restart((last+2)%3), c.WaitReady(t.Context())))
+					if err := stop(); err != nil && strings.Contains(err.Error(), "UNCERTAIN") {
+						t.Error(err)
+					}
+					for i, n := range answered {
+						if got := e2e.Text(t, c.Addr(last), "GET", fmt.Sprint("{a}", i)); got != strconv.Itoa(n) {
+							t.Errorf("client %d: %s transactions have run, and %d were answered", i, got, n)
+						}
 					}
 				})
 			})
