@@ -3,6 +3,7 @@ package lending
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -33,6 +34,26 @@ func TestTurnAtEmptyKey(t *testing.T) {
 		defer n.l.unwatch(looks)
 		if c.wait("a notification", func() bool { return len(isTurn) > 0 }); !<-isTurn {
 			t.Error("the blocked command does not get its turn")
+		}
+	})
+}
+
+// TestReadSeesOneInstant writes a key after a read has got it, and then a key in a distant shard before
+// the read gets that. The reply must not have only the later write.
+func TestReadSeesOneInstant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFake(t, 2, 2)
+		near, far := c.nodes[0], c.nodes[1] // They lead the shards of b and a.
+		c.net.SetDelay(near.name, far.name, 50*time.Millisecond, 0)
+		run(near.l, "SET b old")
+		run(far.l, "SET a old")
+		reply := make(chan string)
+		go func() { reply <- run(near.l, "MGET b a") }()
+		synctest.Wait()
+		run(near.l, "SET b new")
+		run(far.l, "SET a new")
+		if got := <-reply; got != "*2 $3 new $3 new" {
+			t.Errorf("MGET replies %q", got)
 		}
 	})
 }
