@@ -251,3 +251,19 @@ func TestReceiptStopsScript(t *testing.T) {
 		t.Errorf("the replies are %q", got.Reply.Buf)
 	}
 }
+
+// TestReceiptOfLargeScript has the sender apply a read-only script that needs a turn for its memory. The
+// receipt must not report an error that the primary has not given.
+func TestReceiptOfLargeScript(t *testing.T) {
+	sender := New(Options{Databases: 1, Running: &Running{}})
+	sender.scriptRoom = func() int64 { return 1 << 20 }
+	u := &Unit{Reply: &resp.Writer{Proto: 2}, Ops: []Op{step(t, 0, "SET", "k", "v"), step(t, 0, "EVAL_RO", "return #string.rep('x', 4e6)", "0")}}
+	u, r := sendTo(sender, u, 7, nil)
+	entry, _ := AppendUnit(AppendHeader(nil, Header{Rules: rules.Newest, Time: 1000}), u, 0, 1000, 0)
+	if err := sender.Apply(1, entry, nil); err != nil {
+		t.Fatal(err)
+	}
+	if got, known := r.Answer(); known && string(got.Reply.Buf) != "+OK\r\n:4000000\r\n" {
+		t.Errorf("the replies are %q", got.Reply.Buf)
+	}
+}

@@ -71,6 +71,9 @@ func (sc *Scripting) inTurn(call *script.Call, s *local.Script) (end func()) {
 		call.First = min(call.First, sc.m.scriptRoom())
 	}
 	call.More = func() bool {
+		if r := sc.m.receipt; r != nil { // The script may have got its turn at the primary.
+			r.lost.Store(true)
+		}
 		mine = s.Entered && sc.m.running.Large.Take(s)
 		return mine && (sc.m.room == nil || sc.m.room(2*call.Bytes))
 	}
