@@ -63,7 +63,7 @@ func (g *Group) doubts(b *proposal, err error) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if b.applied || b.left || g.resigned(b.term) { // The disk or the network of one that resigns has failed.
+	if b.applied || b.left {
 		return false
 	}
 	b.behind = nil // The proposer continues with them.
@@ -77,11 +77,13 @@ func (g *Group) resolve(b *proposal) {
 	err, began := ErrUncertain, time.Now()
 	later := uint64(0)                                          // A committed entry of a later term.
 	_ = g.awaitApplied(began.Add(restartTimeout), func() bool { // After a timeout, err remains.
-		if at := g.raft.CommitIndex(); later == 0 && g.termOf(at) > b.term {
+		// termOf reads the log, which may hang. The term and the commit index then do not advance.
+		heard := g.raft.CurrentTerm() > b.term
+		if at := g.raft.CommitIndex(); heard && later == 0 && g.termOf(at) > b.term {
 			later = at
 		}
 		passed := later != 0 && !g.lacks(later)
-		unheard := g.raft.CurrentTerm() == b.term && time.Since(b.began) > doubtTimeout
+		unheard := !heard && time.Since(b.began) > doubtTimeout
 		late := (unheard || time.Since(began) > doubtTimeout) && !g.AwaitsRestart(began)
 		g.mu.RLock()
 		defer g.mu.RUnlock()
