@@ -16,6 +16,10 @@ import (
 // maxAttempts ends a request that keeps failing without using up its time budget.
 const maxAttempts = 10_000
 
+// pauseShare makes a pause last at least this fraction of the time that the request has lost. That
+// hardly prolongs a failover, and keeps thousands of waiting clients from using a core in an outage.
+const pauseShare = 20
+
 // Loop repeats the attempts of a request. A layer only classifies the outcome of each attempt. The loop
 // decides how long to pause, which time to charge, and when to give up.
 type Loop struct {
@@ -75,10 +79,11 @@ func (l Loop) Run(attempt func() Verdict) error {
 			if began = began.Add(v.waited); n == 0 {
 				began = time.Now()
 			}
-			if !retry.SleepOrStop(context.Background(), l.Stop, l.Pause.Next()) {
+			l.Budget = l.Budget.OrNew()
+			if !retry.SleepOrStop(context.Background(), l.Stop, max(l.Pause.Next(), l.Budget.Spent()/pauseShare)) {
 				return store.ErrClosed
 			}
-			if l.Budget = l.Budget.OrNew(); v.kind == failed && !l.Budget.Charge(began) {
+			if v.kind == failed && !l.Budget.Charge(began) {
 				return v.err
 			}
 		}

@@ -46,6 +46,23 @@ func TestLoop(t *testing.T) {
 	}
 }
 
+func TestPausesGrowInOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, attempts := time.Now(), 0
+		var last time.Duration
+		err := Loop{Pause: Every(3 * time.Millisecond)}.Run(func() Verdict {
+			if pause := time.Since(began) - last; pause > max(3*time.Millisecond, last/20) {
+				t.Errorf("a pause of %v after %v", pause, last)
+			}
+			attempts, last = attempts+1, time.Since(began)
+			return Failed(store.ErrNotLeader)
+		})
+		if attempts > 150 || err != store.ErrNotLeader {
+			t.Errorf("%v after %d attempts", err, attempts)
+		}
+	})
+}
+
 func TestNestedLoopsShareTheBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, began := Loop{Budget: &retry.Budget{}, Pause: Every(time.Millisecond)}, time.Now()

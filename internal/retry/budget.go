@@ -36,6 +36,13 @@ func (b *Budget) Charge(since time.Time) bool {
 	return b.spent < BudgetTime
 }
 
+// Spent returns the time that has been charged.
+func (b *Budget) Spent() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.spent
+}
+
 // Refill restores the budget after the request has made progress.
 func (b *Budget) Refill() {
 	b.mu.Lock()
