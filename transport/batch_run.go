@@ -185,7 +185,7 @@ func (s *Session) runUnit() {
 		s.noteWrite(b.group, b.unit.Index)
 	}
 	if !noPrimary(err) && b.unit.Writes() {
-		s.pipeline.wrote = start
+		s.noteEffect(start)
 	}
 	if err != nil {
 		s.out.Buf = s.out.Buf[:mark]

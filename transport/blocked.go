@@ -50,8 +50,12 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	// A client that is still connected sees fsm.Left only if its command was withdrawn.
 	for end == fsm.Left || g.OutlivesLeader() && unserved(&op, w, end, err) && !s.retired.Load() {
 		if s.srv.closing.Load() {
-			s.ending = true // The command has had no effect, and its client sends it to another node.
-			return
+			if s.pipeline.endPart(s.in.received); s.pipeline.wrote.IsZero() {
+				s.ending = true // The command has had no effect, and its client sends it to another node.
+				return
+			}
+			end = fsm.TimedOut // Without this reply, a library would repeat the pipeline's earlier write.
+			break
 		}
 		if args := w.Args(); args != nil {
 			op.Args = args // The wait continues, so "$" keeps its meaning.
@@ -66,7 +70,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 		}
 		s.auth.blocking.set(&op, nil)
 		if w = s.waitAgain(op, g); w == nil {
-			s.pipeline.wrote = began
+			s.noteEffect(began)
 			s.report.observe(s.srv.specs.of(&op), 1, took, s.errors != before)
 			return
 		}
@@ -86,7 +90,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 		}
 	}
 	if end != fsm.TimedOut && op.Writes() {
-		s.pipeline.wrote = began
+		s.noteEffect(began)
 	}
 	if end == fsm.TimedOut && op.AcquiresLease() {
 		s.Null() // The same reply as without WAIT.

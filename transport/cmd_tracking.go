@@ -33,7 +33,7 @@ func clientTracking(s *Session, args [][]byte) {
 			return
 		}
 		if err := s.startTracking(&o); err != nil {
-			s.Error(replyFor(err, false, nil))
+			s.refuseKeyless(err)
 			return
 		}
 	case bytes.EqualFold(args[2], []byte("OFF")):

@@ -129,7 +129,7 @@ func (s *Session) runConn(node *Node, args [][]byte) {
 			return
 		}
 		if node.Spec.Access() != command.AccessReads {
-			s.pipeline.wrote = time.Now()
+			s.noteEffect(time.Now())
 		}
 	}
 	s.beginSide()

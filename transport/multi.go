@@ -154,6 +154,7 @@ func (s *Session) watchIsStranded() bool {
 
 // execTx implements EXEC.
 func execTx(s *Session, args [][]byte) {
+	s.pipeline.execEnd = s.in.parsed()
 	switch {
 	case !s.tx.open:
 		s.Error(errNoMultiExec)

@@ -63,6 +63,15 @@ func (s *Session) refuse(err error, slot int) {
 	}
 }
 
+// refuseKeyless is like refuse, for a command that cannot be redirected.
+func (s *Session) refuseKeyless(err error) {
+	if s.refusesPipeline(err) {
+		s.Error(s.pipeline.refusal())
+	} else {
+		s.Error(ErrorReply(err))
+	}
+}
+
 // verifyReplies closes the connection unless the replies after mark are exactly one for each
 // operation. Otherwise the client would take later replies for those of other commands.
 func (s *Session) verifyReplies(u *fsm.Unit, mark int) {

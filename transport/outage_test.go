@@ -1,8 +1,10 @@
 package transport
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -78,6 +80,68 @@ func TestOutageAfterPause(t *testing.T) {
 	time.Sleep(10 * pipelineGap) // The pause is the input.
 	c.do("INCR down", outageReply)
 	c.closed()
+}
+
+// TestOutageAfterSeparateWrite sends two rounds without a pause, and reads the replies in between.
+func TestOutageAfterSeparateWrite(t *testing.T) {
+	large := strings.Repeat("x", 6001)
+	for name, c := range map[string]struct {
+		first         []string
+		reply, second string
+	}{
+		"small commands":    {[]string{"INCR n"}, ":1\r\n", "INCR down"},
+		"a message":         {[]string{"PUBLISH channel message"}, ":0\r\n", "INCR down"},
+		"large transaction": {[]string{"MULTI", "SET k " + large, "EXEC"}, "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n", "SET down " + large},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, addr := patchyServer(t)
+			conn := dial(t, addr)
+			conn.send(c.first...)
+			conn.want(c.reply)
+			conn.do(c.second, outageReply)
+			conn.closed()
+		})
+	}
+}
+
+// TestPartsOfLargePipeline gives the sizes of parts that arrive without a pause. The first has a write.
+func TestPartsOfLargePipeline(t *testing.T) {
+	for _, c := range []struct {
+		parts []int
+		same  bool
+	}{
+		{[]int{30}, true}, {[]int{30, 30}, false}, {[]int{6001, 30}, true}, {[]int{30, 6001}, true},
+		{[]int{30, 6001, 30}, true}, {[]int{6001, 30, 30}, false}, {[]int{30, 30, 6001}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) { // No time passes.
+			s := &Session{used: time.Now()}
+			for i, n := range c.parts {
+				s.in.buf, s.in.received = make([]byte, n), s.in.received+int64(n)
+				if s.resumePipeline(n); i == 0 {
+					s.noteEffect(time.Now())
+				}
+			}
+			if s.pipeline.endPart(s.in.received); s.pipeline.wrote.IsZero() == c.same {
+				t.Errorf("parts of %v bytes: one pipeline is %v, want %v", c.parts, !c.same, c.same)
+			}
+		})
+	}
+}
+
+// TestStopAnswersWholePipeline closes the server while the last command of a pipeline is blocked.
+func TestStopAnswersWholePipeline(t *testing.T) {
+	s, addr := startServer(t, Options{Router: plainRouter{lastingFake{newFakeGroup(fsm.Options{})}}})
+	writer, reader := dial(t, addr), dial(t, addr)
+	writer.send("INCR n", "BRPOP q 0")
+	reader.do("INCR other", ":1\r\n")
+	reader.send("BRPOP q 0")
+	waiting(t, s, 2)
+	if err := s.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	writer.want(":1\r\n*-1\r\n")
+	writer.closed()
+	reader.closed()
 }
 
 func TestBlockedCommandOutlastsOutage(t *testing.T) {

@@ -126,7 +126,7 @@ func separately(node *Node, slot int, across []uint16) *Node {
 		u := s.newUnit(s.Writer, s.operation(node, args, slot))
 		u.Ops[0].Across = across
 		if err := g.Do(&u); err != nil {
-			s.Error(replyFor(err, false, func() string { return s.srv.opts.Router.Redirect(0) }))
+			s.refuseKeyless(err)
 		}
 	}}}}
 }

@@ -294,3 +294,6 @@ func (in *input) keep(args [][]byte) [][]byte {
 	in.last = args[:len(args):len(args)]
 	return in.last
 }
+
+// parsed returns how many of the received bytes belong to the commands that have been parsed.
+func (in *input) parsed() int64 { return in.received - int64(len(in.buf)-in.start) }
