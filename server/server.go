@@ -319,7 +319,8 @@ const (
 //  2. With quorate-send-moving, redirect the clients that asked for maintenance notifications. Then fail
 //     /health, and transfer leadership. The clients are still connected, so they get redirects instead
 //     of a closed port.
-//  3. Close each client session after its last reply.
+//  3. Close each client session after its last reply. Let other nodes learn how their blocked commands
+//     have ended.
 //  4. Complete the log archive and the append-only files. Abandon any running RDB save, which lacks
 //     the last writes, and write the final RDB file.
 //  5. Stop replicating an external primary, and close the node, which all earlier steps need.
@@ -333,12 +334,17 @@ func (s *server) close() error {
 	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	liftLimit := n.Forwarder.LimitRetries(drain)
-	closeRegions := sync.OnceFunc(s.regions.Close)
-	context.AfterFunc(drain, closeRegions) // Clients may wait for a region that does not answer.
+	regionsClosed := make(chan struct{})
+	context.AfterFunc(drain, func() { // Clients may wait for a region that does not answer.
+		s.regions.Close()
+		close(regionsClosed)
+	})
 	if err := clients.Close(drain); err != nil {
 		log.Warn("client connections were closed before their commands finished", "reason", err)
 	}
-	closeRegions()
+	n.Forwarder.AwaitReports(drain)
+	cancel()
+	<-regionsClosed
 	liftLimit() // the final RDB file may need to wait for an election
 	var err error
 	if s.pages != nil {

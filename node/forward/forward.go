@@ -482,13 +482,13 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	}
 	if err == nil && a.waits && w != nil {
 		f.beginWait(number, w, u.Waiter, a, func(e fsm.End) {
-			f.fw.n.Spawn(func() { f.endWait(to, number, e) })
+			f.fw.n.Spawn(func() { f.endWait(to.ID, number, e) })
 		})
 		return nil
 	}
 	if t.close(); w != nil {
 		if f.unregisterWait(number); errors.Is(err, store.ErrUncertain) {
-			f.endWait(to, number, fsm.Left) // The command may have blocked there.
+			f.fw.n.Spawn(func() { f.endWait(to.ID, number, fsm.Left) }) // The command may have blocked there.
 		}
 	}
 	return err

@@ -1,9 +1,11 @@
 package forward
 
 import (
+	"context"
 	"sync"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/shardrpc"
 )
 
@@ -109,6 +111,21 @@ func (s *serving) endWaits(node string, numbers span) {
 			w.End(fsm.Deposed)
 		}
 	}
+}
+
+// AwaitReports waits until other nodes have the results of the commands that were blocked at this node's
+// former primaries, or until ctx ends. A node without a replica has no other way to learn them.
+func (fw *Forwarder) AwaitReports(ctx context.Context) {
+	for f := range fw.all() {
+		for f.Here() == nil && f.serving.hasWaits() && retry.Sleep(ctx, retryAfter) {
+		}
+	}
+}
+
+func (s *serving) hasWaits() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.waits) > 0
 }
 
 // remoteID identifies a watch or blocked command by its session's node and the number assigned

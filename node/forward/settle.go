@@ -87,11 +87,19 @@ type settling struct {
 	latest  atomic.Pointer[barrier]
 }
 
+// ticketReplica returns the local replica if attempts can have tickets, and otherwise nil.
+func (f *Group) ticketReplica() *store.Group {
+	if !f.fw.n.Map().Level.Has(rules.Tickets) {
+		return nil
+	}
+	return f.replica()
+}
+
 // issue returns a ticket for a batch that is encoded as request, or nil if it needs none or cannot have
 // one. The caller must close its receipt.
 func (f *Group) issue(to *slots.Node, number uint64, u *fsm.Unit, request []byte) *ticket {
-	g := f.replica()
-	if g == nil || !f.fw.n.Map().Level.Has(rules.Tickets) || !u.Writes() {
+	g := f.ticketReplica()
+	if g == nil || !u.Writes() {
 		return nil
 	}
 	t := &ticket{BatchTicket: fsm.BatchTicket{Number: number}, replica: g}

@@ -1,15 +1,19 @@
 package forward
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport/peer"
 )
 
 // This file is the session's side of forwarded blocking commands such as BLPOP. Such a command
@@ -25,6 +29,7 @@ import (
 type remoteWait struct {
 	node   string
 	ticket *ticket // It may be nil.
+	writes bool
 	// notify delivers the CLIENT TRACKING invalidations that precede the result. It is set before
 	// the command is sent.
 	notify func(*waitEnd)
@@ -60,7 +65,7 @@ func (f *Group) registerWait(number uint64, node string, subscription uint64, u 
 	ops := make([]fsm.Op, len(u.Ops))
 	ops[len(ops)-1].Before = u.Waiter.Before
 	unit := &fsm.Unit{Ops: ops, Client: u.Client} // The session reuses u.
-	w := &remoteWait{node: node, ticket: t, notify: func(how *waitEnd) {
+	w := &remoteWait{node: node, ticket: t, writes: u.Writes(), notify: func(how *waitEnd) {
 		if how.noticeMark > 0 || len(how.notifications) > 0 {
 			f.deliverUpTo(subscription, how.noticeMark, how.notifications, unit)
 		}
@@ -109,7 +114,8 @@ const formerPrimaryTimeout = 2 * time.Second
 
 // guardWaits finds the blocked commands whose result will not arrive: those at a former primary that
 // hangs with its connections open, and those that the primary no longer lists (wait_orphans.go). It also
-// has commands sent again whose receipts a snapshot has spoiled.
+// has commands sent again that could not survive a failover as they are: a snapshot has spoiled their
+// receipt, or they began before this node could issue tickets.
 //
 // Owned by Node. It stops when no remote wait is left, or on shutdown; Close waits.
 func (f *Group) guardWaits() {
@@ -127,6 +133,7 @@ func (f *Group) guardWaits() {
 			var ended []uint64
 			var renewed []*fsm.Waiter
 			mentions := f.fw.n.Map().Level.Has(rules.OrphanedWaits)
+			tickets := f.ticketReplica() != nil
 			f.mu.Lock()
 			if len(f.waits) == 0 {
 				f.guarded = false
@@ -141,7 +148,8 @@ func (f *Group) guardWaits() {
 				case w.lost, w.waiter == nil && w.ticket != nil: // exchange watches the term until then.
 				case w.unmentioned > forgottenAfter, w.ticket.superseded():
 					ended = append(ended, number)
-				case w.ticket != nil && w.ticket.receipt.Lost(): // It could not survive a failover.
+				case w.ticket != nil && w.ticket.receipt.Lost(),
+					w.ticket == nil && tickets && w.writes && w.waiter != nil && w.node == leader:
 					renewed = append(renewed, w.waiter)
 				case !known:
 				case w.node == leader:
@@ -163,19 +171,25 @@ func (f *Group) guardWaits() {
 	}
 }
 
-// endWait asks the other node to end a wait.
-func (f *Group) endWait(to *slots.Node, number uint64, e fsm.End) {
+// endWait asks the other node to end a wait. It repeats a request that is refused, as happens if
+// thousands of waits end at once.
+func (f *Group) endWait(node string, number uint64, e fsm.End) {
 	f.mu.Lock()
 	if w := f.waits[number]; w != nil && e == fsm.Left {
 		w.left = true
 	}
 	f.mu.Unlock()
 	req := append(binary.BigEndian.AppendUint64(nil, number), byte(e))
-	f.send(to, SvcEndWait, req, time.Second, func(_ []byte, err error) {
-		if err != nil {
-			f.finishWait(number, uncertain)
-		}
+	err := peer.ErrNotDelivered
+	shardrpc.Report(f.fw.n, node, func(to *slots.Node) bool {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_, err = f.call(ctx, to, SvcEndWait, req)
+		return !errors.Is(err, peer.ErrNotDelivered) || !f.fw.n.Mux().Up(node)
 	})
+	if err != nil {
+		f.finishWait(number, uncertain)
+	}
 }
 
 // uncertain is the result of a blocked command whose primary has not reported one.

@@ -311,7 +311,7 @@ func TestOutageLooksLikeRestart(t *testing.T) {
 					awaitBlocked(t, c.Addr(last), len(consumers))
 					e2e.Must(t, errors.Join(c.Kill((last+1)%3), c.Kill((last+2)%3)))
 					for _, first := range []string{"GET {a}n", "GET {a}n", "INCR {a}n", "SCRIPT LOAD return(1)", "SCRIPT EXISTS none",
-						"DBSIZE", "SCAN 0", "FLUSHALL", "MSET {a}n 5 {b}n 5"} {
+						"DBSIZE", "SCAN 0", "FLUSHALL", "MSET {a}n 5 {b}n 5", "CLIENT TRACKING ON"} {
 						conn := e2e.Dial(t, c.Addr(last), time.Minute)
 						replies, err := sendAll(conn, first, "GET {b}n")
 						if got := flat(replies...); strings.Count(got, "LOADING ") != 2 || e2e.ErrorOf(conn.Receive()) == nil {
@@ -376,6 +376,41 @@ func TestRestartOfMajorityGivesExactReplies(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestWaitsAtWitness blocks consumers at a node without a replica. They must survive a planned stop of the
+// primary, and also its crash once their node has a replica.
+func TestWaitsAtWitness(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := startShards(t, 3, 1)
+		addr := c.Addr((e2e.LeaderOf(t, c) + 1) % 3)
+		e2e.Text(t, addr, "SET", "k", "1")
+		e2e.Text(t, addr, "CONFIG", "SET", "quorate-witness", "yes")
+		keysInMemory(t, addr, 0)
+		consumers := make([]*wire.Conn, 3000)
+		for i := range consumers {
+			consumers[i] = e2e.Dial(t, addr, 10*time.Minute)
+			consumers[i].Send("BRPOP", "q", "0")
+			e2e.Must(t, consumers[i].Flush())
+		}
+		replace := func(stop func(node int) error) {
+			awaitBlocked(t, addr, len(consumers))
+			victim := e2e.LeaderOf(t, c)
+			e2e.Must(t, errors.Join(stop(victim), c.Restart(victim), c.WaitReady(t.Context())))
+		}
+		replace(c.Terminate)
+		awaitBlocked(t, addr, len(consumers))
+		e2e.Text(t, addr, "CONFIG", "SET", "quorate-witness", "no")
+		keysInMemory(t, addr, 1)
+		time.Sleep(2 * time.Second) // Nothing shows that the waits have been renewed.
+		replace(c.Kill)
+		e2e.Text(t, addr, append([]string{"LPUSH", "q"}, slices.Repeat([]string{"job"}, len(consumers))...)...)
+		for i, conn := range consumers {
+			if r, err := conn.Receive(); flat(r) != "q job" {
+				t.Fatalf("consumer %d got %q, %v", i, flat(r), err)
+			}
+		}
+	})
 }
 
 // TestClaimWakesAcrossShards blocks a command that only the passing of time can serve, behind one that it
