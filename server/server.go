@@ -319,8 +319,7 @@ const (
 //  2. With quorate-send-moving, redirect the clients that asked for maintenance notifications. Then fail
 //     /health, and transfer leadership. The clients are still connected, so they get redirects instead
 //     of a closed port.
-//  3. Close each client session after its last reply. Let other nodes learn how their blocked commands
-//     have ended.
+//  3. Close each client session after its last reply. Then answer what other nodes have forwarded.
 //  4. Complete the log archive and the append-only files. Abandon any running RDB save, which lacks
 //     the last writes, and write the final RDB file.
 //  5. Stop replicating an external primary, and close the node, which all earlier steps need.
@@ -342,7 +341,7 @@ func (s *server) close() error {
 	if err := clients.Close(drain); err != nil {
 		log.Warn("client connections were closed before their commands finished", "reason", err)
 	}
-	n.Forwarder.AwaitReports(drain)
+	n.Forwarder.Drain(drain)
 	cancel()
 	<-regionsClosed
 	liftLimit() // the final RDB file may need to wait for an election

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/quorate/quorate/slots"
 )
 
 // If a primary is deposed while an entry is in flight, Raft cannot say whether the next primary will
@@ -22,25 +20,6 @@ import (
 // later term, the time counts from the proposal. It is then cut off, has already waited for seconds
 // before it stepped down, and its clients are better off elsewhere.
 const doubtTimeout = 4 * time.Second
-
-// restartTimeout replaces the usual limits on that wait while the shard lacks a majority because
-// processes have exited. No other node can serve the client then, and workers exit on ErrUncertain.
-const restartTimeout = 30 * time.Second
-
-// AwaitsRestart reports whether a write that has been in doubt since the given time should keep
-// waiting for its outcome; see restartTimeout.
-func (r *Replica) AwaitsRestart(since time.Time) bool {
-	if r.opt.Restarting == nil || time.Since(since) > restartTimeout {
-		return false
-	}
-	others, need := r.voters()
-	for _, s := range others {
-		if !r.opt.Restarting(slots.NodeOf(string(s.ID))) {
-			need--
-		}
-	}
-	return need > 0
-}
 
 // termFor returns the term for an entry of reqs. serving is the result of Serving.
 //

@@ -93,6 +93,7 @@ func (g *Group) proposeLoop() {
 func (g *Group) proposeAll(reqs []*request, gather *gatherer) {
 	var entry []byte
 	for reqs = g.runnable(reqs); len(reqs) > 0 || g.Blocked.urgent(); reqs = g.runnable(reqs) {
+		g.awaitMajority()
 		if reqs = dropAbandoned(reqs, gather.took); len(reqs) == 0 && !g.Blocked.urgent() {
 			return
 		}

@@ -62,8 +62,9 @@ type ReplicaOptions struct {
 	Silence func() time.Duration
 	// Fast, if set, reports whether failures are detected sooner than Silence; see silence.go.
 	Fast func() bool
-	// Restarting, if set, reports whether a node's process has exited, and may be back soon; see doubt.go.
-	Restarting func(node string) bool
+	// Exited, if set, reports whether a node's process is known not to be running. Restarting, if set,
+	// reports whether it is worth waiting for that process. See exited.go.
+	Exited, Restarting func(node string) bool
 	// CacheBytes bounds the entries kept in memory; the default is 4 MiB.
 	CacheBytes int
 

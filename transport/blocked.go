@@ -48,11 +48,14 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	}
 	end, reply, err := w.TakeResult()
 	// A client that is still connected sees fsm.Left only if its command was withdrawn.
-	for end == fsm.Left || g.OutlivesLeader() && unserved(&op, w, end, err) && !s.retired.Load() {
+	for end == fsm.Left || s.stopsInDoubt(err) || g.OutlivesLeader() && unserved(&op, w, end, err) && !s.retired.Load() {
 		if s.srv.closing.Load() {
 			if s.pipeline.endPart(s.in.received); s.pipeline.wrote.IsZero() {
-				s.ending = true // The command has had no effect, and its client sends it to another node.
+				s.ending = true // Its client sends the command to another node.
 				return
+			}
+			if s.stopsInDoubt(err) {
+				break
 			}
 			end = fsm.TimedOut // Without this reply, a library would repeat the pipeline's earlier write.
 			break

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/store"
 )
 
 // When the server closes, each client gets the replies to all of its commands that have taken effect.
@@ -30,6 +31,12 @@ const (
 	// lingerLimit ends the third step if the server continues; see Retire.
 	lingerLimit = 5 * time.Second
 )
+
+// stopsInDoubt reports whether a wait has ended with err because the server stops during an outage. A closed
+// connection tells the client as much as -UNCERTAIN, on which an idle worker would exit.
+func (s *Session) stopsInDoubt(err error) bool {
+	return errors.Is(err, store.ErrUncertain) && s.srv.closing.Load()
+}
 
 // cutOff ends each session after its running command.
 func (s *Server) cutOff() {

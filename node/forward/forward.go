@@ -109,6 +109,9 @@ type Forwarder struct {
 
 	retryLimiter atomic.Pointer[context.Context] // see LimitRetries; nil if there is no limit
 
+	draining  atomic.Bool  // see Drain
+	answering atomic.Int32 // Other nodes' batches that are running here.
+
 	checkingLibraries atomic.Bool // a goroutine of FollowLibraries is running
 }
 

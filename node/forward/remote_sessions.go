@@ -113,18 +113,27 @@ func (s *serving) endWaits(node string, numbers span) {
 	}
 }
 
-// AwaitReports waits until other nodes have the results of the commands that were blocked at this node's
-// former primaries, or until ctx ends. A node without a replica has no other way to learn them.
-func (fw *Forwarder) AwaitReports(ctx context.Context) {
-	for f := range fw.all() {
-		for f.Here() == nil && f.serving.hasWaits() && retry.Sleep(ctx, retryAfter) {
+// Drain prepares a shutdown, so that it leaves no outcome unknown at other nodes. They may have no replica,
+// or no majority without this node. It refuses their further batches, ends their blocked commands, and
+// waits until it has sent all answers or ctx ends.
+func (fw *Forwarder) Drain(ctx context.Context) {
+	fw.draining.Store(true)
+	for busy := true; busy && retry.Sleep(ctx, retryAfter); {
+		busy = fw.answering.Load() > 0
+		for f := range fw.all() {
+			busy = f.serving.endAllWaits() || busy
 		}
 	}
 }
 
-func (s *serving) hasWaits() bool {
+// endAllWaits ends the blocked commands, so that their nodes send them again. It returns true while any
+// result has yet to be reported.
+func (s *serving) endAllWaits() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, w := range s.waits {
+		w.End(fsm.Deposed)
+	}
 	return len(s.waits) > 0
 }
 

@@ -190,9 +190,11 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	if sub != nil {
 		notified.Place = sub.count
 	}
-	g, err := f.leading()
-	if err != nil {
-		return answer{err: err}.append(nil), nil
+	f.fw.answering.Add(1)
+	defer f.fw.answering.Add(-1)
+	g := f.Here()
+	if g == nil || f.fw.draining.Load() && held == 0 { // A lock on all keys means that other parts may have run.
+		return answer{err: store.ErrNotLeader}.append(nil), nil
 	}
 	s := &f.serving
 	u, err := f.parseUnit(req[16:], func(number uint64) *fsm.Watch { return s.watch(remoteID{from, number}) }, notified)

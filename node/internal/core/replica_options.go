@@ -10,6 +10,7 @@ import (
 type FailureHandler interface {
 	HandleStall(led *store.Replica)
 	HandleReplacement(formerLeader string)
+	HasExited(node string) bool
 	ExpectsRestart(node string) bool
 }
 
@@ -26,7 +27,7 @@ func (c *Core) ReplicaOptions(group uint32) store.ReplicaOptions {
 		Timeout: c.Options.Timeout, Silence: c.SilenceTimeout, Fast: c.FastFailover, OnLeaderKnown: c.Pace.Stir}
 	if c.failures != nil {
 		o.OnStalled, o.OnReplaced = c.failures.HandleStall, c.failures.HandleReplacement
-		o.Restarting = c.failures.ExpectsRestart
+		o.Exited, o.Restarting = c.failures.HasExited, c.failures.ExpectsRestart
 	}
 	return o
 }

@@ -46,13 +46,16 @@ func (ld *Leadership) HandleDisconnect(id string) {
 		}
 	}
 	ld.n.Pace.Stir()
-	// In cluster mode, an exit matters even if the node leads nothing, because it can then be
-	// marked as failed before the silence timeout.
-	if len(ld.ledBy(id)) == 0 && !ld.n.ClusterMode() || !ld.leaders.TryExitCheck(id) {
+	if !ld.leaders.TryExitCheck(id) {
 		return
 	}
+	// In cluster mode, a node that leads nothing can be marked as failed before the silence timeout. In
+	// plain mode, only HasExited needs to know.
+	marks := len(ld.ledBy(id)) > 0 || ld.n.ClusterMode()
 	ended := ld.ended(id)
-	ld.leaders.ExitCheckDone(id)
+	if ld.leaders.ExitCheckDone(id); !marks {
+		return
+	}
 	if !ended {
 		for _, r := range ld.ledBy(id) {
 			r.Doubt() // Probe the leader now, instead of waiting for a missed heartbeat.
@@ -66,11 +69,16 @@ func (ld *Leadership) HandleDisconnect(id string) {
 	}
 }
 
+// HasExited implements store.ReplicaOptions.Exited.
+func (ld *Leadership) HasExited(id string) bool { return !ld.n.Mux.Up(id) && ld.refusedLately(id) }
+
 // ExpectsRestart implements store.ReplicaOptions.Restarting. It stays true while a restarted process
 // joins the next election. A node that is stopping does not wait for others.
-func (ld *Leadership) ExpectsRestart(id string) bool {
+func (ld *Leadership) ExpectsRestart(id string) bool { return !ld.IsLeaving() && ld.refusedLately(id) }
+
+func (ld *Leadership) refusedLately(id string) bool {
 	to := ld.n.Map().Nodes[id]
-	return to != nil && !ld.IsLeaving() && ld.n.Mux.Refused(id, to.PeerAddr(), retry.BudgetTime)
+	return to != nil && ld.n.Mux.Refused(id, to.PeerAddr(), retry.BudgetTime)
 }
 
 // ledBy returns the local replicas of the groups that the given node leads.

@@ -378,6 +378,57 @@ func TestRestartOfMajorityGivesExactReplies(t *testing.T) {
 	}
 }
 
+// TestWriteAfterMajorityHasExited pushes a job just after the other nodes were killed. If the primary
+// logged it, it would also log the pop of a consumer that gives up before the outage ends.
+func TestWriteAfterMajorityHasExited(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := startShards(t, 3, 1)
+		last := e2e.LeaderOf(t, c)
+		consumer, producer := e2e.Dial(t, c.Addr(last), time.Minute), e2e.Dial(t, c.Addr(last), time.Minute)
+		consumer.Send("BRPOP", "q", "2")
+		e2e.Must(t, consumer.Flush())
+		awaitBlocked(t, c.Addr(last), 1)
+		e2e.Must(t, errors.Join(c.Kill((last+1)%3), c.Kill((last+2)%3)))
+		time.Sleep(10 * time.Millisecond) // The pause is the input.
+		if r, err := producer.Do("LPUSH", "q", "job"); !strings.HasPrefix(flat(r), "LOADING ") {
+			t.Errorf("the producer got %q, %v", flat(r), err)
+		}
+		if r, err := consumer.Receive(); !r.Null {
+			t.Errorf("the consumer got %q, %v", flat(r), err)
+		}
+	})
+}
+
+// TestStopOfAllNodesInTurn stops the node of an idle consumer last. The consumer must get no error.
+func TestStopOfAllNodesInTurn(t *testing.T) {
+	for _, clean := range []bool{true, false} {
+		t.Run(fmt.Sprint("clean ", clean), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				c := startShards(t, 3, 1)
+				primary := e2e.LeaderOf(t, c)
+				last := (primary + 1) % 3
+				patient, hurried := e2e.Dial(t, c.Addr(last), time.Minute), e2e.Dial(t, c.Addr(last), time.Minute)
+				patient.Send("BLMOVE", "q", "taken", "LEFT", "RIGHT", "0")
+				hurried.Send("BRPOP", "q", "10")
+				e2e.Must(t, errors.Join(patient.Flush(), hurried.Flush()))
+				awaitBlocked(t, c.Addr(last), 2)
+				if e2e.Must(t, c.Terminate((primary+2)%3)); !clean {
+					e2e.Must(t, c.Kill(primary))
+				} else {
+					e2e.Must(t, c.Terminate(primary)) // It cannot hand over, but reports that nothing was popped.
+					if r, err := hurried.Receive(); !r.Null {
+						t.Errorf("a consumer with a timeout got %q, %v", flat(r), err)
+					}
+				}
+				e2e.Must(t, c.Terminate(last))
+				if r, err := patient.Receive(); err == nil || r.IsError() {
+					t.Errorf("the consumer got %q", flat(r))
+				}
+			})
+		})
+	}
+}
+
 // TestWaitsAtWitness blocks consumers at a node without a replica. They must survive a planned stop of the
 // primary, and also its crash once their node has a replica.
 func TestWaitsAtWitness(t *testing.T) {
