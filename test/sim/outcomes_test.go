@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -140,6 +141,33 @@ func TestExactAfterNetworkFaults(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestWaitRenewedAfterSnapshot lets the node of a blocked pop catch up by a snapshot. Its log can then no
+// longer show whether the pop was served, so its session must send the pop again while the primary lives.
+func TestWaitRenewedAfterSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, seeds.New(t), func(_ int, o *node.Options) { o.Plain, o.InitialGroups, o.Group = true, 1, smallSnapshots })
+		defer c.close()
+		c.wait("all nodes are ready", time.Minute, func() bool { return c.served() && c.complete() })
+		primary, follower := c.ledBy(), (c.ledBy()+1)%3
+		u := &fsm.Unit{Ops: []fsm.Op{operation("BLPOP jobs 0")}, Reply: &resp.Writer{Proto: 2}, Client: 1, Waiter: &fsm.Waiter{Wake: func() {}}}
+		if err := c.nodeAt(follower).Forwarder.Sessions().Do(u); err != nil || !u.Waiter.Blocked() {
+			t.Fatalf("BLPOP does not wait: %v", err)
+		}
+		c.members[follower].stalled.Store(1)
+		for range 600 { // Far more than the 16 MiB that the log keeps after a snapshot.
+			<-c.later(primary, "SET k "+strings.Repeat("x", 64<<10))
+			time.Sleep(15 * time.Millisecond)
+		}
+		if c.members[follower].stalled.Store(0); u.Waiter.Ended() {
+			t.Fatal("the wait has ended before the snapshot")
+		}
+		c.wait("the wait ends", 10*time.Second, u.Waiter.Ended)
+		if end, _, err := u.Waiter.Result(); end != fsm.Deposed {
+			t.Errorf("the wait has ended with %d, %v", end, err)
+		}
+	})
 }
 
 // TestPopOfUnknownOutcome: a client that waits in BLPOP, and for which an element may have been taken, isn't asked to wait elsewhere.
