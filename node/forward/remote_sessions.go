@@ -1,11 +1,9 @@
 package forward
 
 import (
-	"context"
 	"sync"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/shardrpc"
 )
 
@@ -111,30 +109,6 @@ func (s *serving) endWaits(node string, numbers span) {
 			w.End(fsm.Deposed)
 		}
 	}
-}
-
-// Drain prepares a shutdown, so that it leaves no outcome unknown at other nodes. They may have no replica,
-// or no majority without this node. It refuses their further batches, ends their blocked commands, and
-// waits until it has sent all answers or ctx ends.
-func (fw *Forwarder) Drain(ctx context.Context) {
-	fw.draining.Store(true)
-	for busy := true; busy && retry.Sleep(ctx, retryAfter); {
-		busy = fw.answering.Load() > 0
-		for f := range fw.all() {
-			busy = f.serving.endAllWaits() || busy
-		}
-	}
-}
-
-// endAllWaits ends the blocked commands, so that their nodes send them again. It returns true while any
-// result has yet to be reported.
-func (s *serving) endAllWaits() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, w := range s.waits {
-		w.End(fsm.Deposed)
-	}
-	return len(s.waits) > 0
 }
 
 // remoteID identifies a watch or blocked command by its session's node and the number assigned

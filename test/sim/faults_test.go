@@ -284,13 +284,13 @@ func TestPausedLeader(t *testing.T) {
 }
 
 // keyLedBy returns a key of the group that node i leads.
-func keyLedBy(t *testing.T, c *cluster, i int) string {
-	for k := range 1000 {
-		key := fmt.Sprint("key", k)
-		if reply, redirected, err := do(c.nodeAt(i), "SET", key, "old"); !redirected && err == nil && reply == "+OK\r\n" {
-			return key
-		}
-	}
-	t.Fatalf("node %d leads nothing", i)
-	return ""
+func keyLedBy(t *testing.T, c *cluster, i int) (key string) {
+	t.Helper()
+	k := 0
+	c.wait(fmt.Sprintf("node %d leads a group", i), 2*time.Minute, func() bool { // Another may win the first election.
+		key, k = fmt.Sprint("key", k), k+1
+		reply, redirected, err := do(c.nodeAt(i), "SET", key, "old")
+		return !redirected && err == nil && reply == "+OK\r\n"
+	})
+	return key
 }
