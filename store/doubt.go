@@ -63,7 +63,8 @@ func (g *Group) resolve(b *proposal) {
 		}
 		passed := later != 0 && !g.lacks(later)
 		unheard := !heard && time.Since(b.began) > doubtTimeout
-		late := (unheard || time.Since(began) > doubtTimeout) && !g.AwaitsRestart(began)
+		// Once a later term has committed, this replica only has to apply the log.
+		late := later == 0 && (unheard || time.Since(began) > doubtTimeout) && !g.AwaitsRestart(began)
 		g.mu.RLock()
 		defer g.mu.RUnlock()
 		if passed && !b.skipped && g.unusable == nil {

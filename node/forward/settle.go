@@ -74,10 +74,13 @@ type primaryTerm struct {
 
 // barrier describes the attempts that a barrier has settled: those of earlier terms than term, and those
 // of that term up to the number last.
-type barrier struct{ term, last, index uint64 }
+type barrier struct {
+	replica           *store.Group // A node that joins another server gets a new one, with other terms.
+	term, last, index uint64
+}
 
-func (b *barrier) settles(t fsm.BatchTicket) bool {
-	return b != nil && (t.Term < b.term || t.Term == b.term && t.Number <= b.last)
+func (b *barrier) settles(t *ticket) bool {
+	return b != nil && b.replica == t.replica && (t.Term < b.term || t.Term == b.term && t.Number <= b.last)
 }
 
 // settling is the sender's state for one shard.
@@ -138,7 +141,9 @@ func (f *Group) recoverAnswer(t *ticket, sent *fsm.Unit) (a answer, err error) {
 	}
 	began, blocks := time.Now(), sent.Waiter != nil && sent.Abandoned != nil
 	for err = f.settle(t, sent.Abandoned); err != nil; err = f.settle(t, sent.Abandoned) {
-		if err != store.ErrNotLeader || !blocks && !t.replica.AwaitsRestart(began) {
+		elected, _ := t.replica.Leader() // It serves only once it has applied the log, which may have a script.
+		applying := elected != "" && time.Since(began) < settleTimeout
+		if err != store.ErrNotLeader || !blocks && !applying && !t.replica.AwaitsRestart(began) {
 			return a, store.ErrUncertain
 		}
 	}
@@ -162,14 +167,17 @@ func (f *Group) settle(t *ticket, abandoned func() bool) error {
 	loop := dispatch.Loop{Abandoned: abandoned, Pause: dispatch.Every(retryAfter), Stop: f.fw.n.Stopping()}
 	var b *barrier
 	err := loop.Run(func() dispatch.Verdict {
-		if b = f.settling.latest.Load(); b.settles(t.BatchTicket) {
+		if b = f.settling.latest.Load(); b.settles(t) {
 			return dispatch.Final(nil)
+		}
+		if f.replica() != t.replica {
+			return dispatch.Final(store.ErrClosed)
 		}
 		if !f.settling.asking.CompareAndSwap(false, true) {
 			return f.verdict(store.ErrNotLeader, false)
 		}
 		defer f.settling.asking.Store(false)
-		if err := f.askBarrier(t.Term); err != nil {
+		if err := f.askBarrier(t.replica, t.Term); err != nil {
 			return f.verdict(err, false)
 		}
 		return dispatch.Advanced()
@@ -185,7 +193,7 @@ func (f *Group) settle(t *ticket, abandoned func() bool) error {
 }
 
 // askBarrier has the current primary settle all attempts of a term that this node has made so far.
-func (f *Group) askBarrier(term uint64) error {
+func (f *Group) askBarrier(replica *store.Group, term uint64) error {
 	last := f.fw.next.Load()
 	req := binary.BigEndian.AppendUint64(nil, term)
 	req = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(req, f.fw.lowest), last)
@@ -208,7 +216,7 @@ func (f *Group) askBarrier(term uint64) error {
 	default:
 		return store.ErrNotLeader // A barrier has no effect, so a retry is safe.
 	}
-	settled := &barrier{term: binary.BigEndian.Uint64(b[1:]), index: binary.BigEndian.Uint64(b[9:])}
+	settled := &barrier{replica: replica, term: binary.BigEndian.Uint64(b[1:]), index: binary.BigEndian.Uint64(b[9:])}
 	if settled.term == term {
 		settled.last = last
 	}

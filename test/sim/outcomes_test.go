@@ -143,6 +143,31 @@ func TestExactAfterNetworkFaults(t *testing.T) {
 	}
 }
 
+// TestOutcomeAwaitsSlowSuccessor lets the next primary take longer to begin serving than a command waits
+// for an election, as it does if it must apply a long script.
+func TestOutcomeAwaitsSlowSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t)
+		defer c.close()
+		leader := c.ledBy()
+		c.members[leader].held.Store(int64(time.Second))
+		replied := c.later((leader+1)%3, "INCR counter")
+		time.Sleep(100 * time.Millisecond)
+		for _, i := range []int{(leader + 1) % 3, (leader + 2) % 3} {
+			c.members[i].stalled.Store(1)
+			defer time.AfterFunc(8*time.Second, func() { c.members[i].stalled.Store(0) }).Stop()
+		}
+		gone := c.crashing(leader)
+		if got := <-replied; got != ":1\r\n" {
+			t.Errorf("the reply is %q", got)
+		}
+		<-gone
+		for _, m := range c.members {
+			m.stalled.Store(0)
+		}
+	})
+}
+
 // TestWaitRenewedAfterSnapshot lets the node of a blocked pop catch up by a snapshot. Its log can then no
 // longer show whether the pop was served, so its session must send the pop again while the primary lives.
 func TestWaitRenewedAfterSnapshot(t *testing.T) {
