@@ -319,10 +319,11 @@ const (
 //  2. With quorate-send-moving, redirect the clients that asked for maintenance notifications. Then fail
 //     /health, and transfer leadership. The clients are still connected, so they get redirects instead
 //     of a closed port.
-//  3. Close each client session after its last reply. Then answer what other nodes have forwarded.
+//  3. Close each client session after its last reply.
 //  4. Complete the log archive and the append-only files. Abandon any running RDB save, which lacks
 //     the last writes, and write the final RDB file.
-//  5. Stop replicating an external primary, and close the node, which all earlier steps need.
+//  5. Stop replicating an external primary, answer what other nodes have forwarded, and close the node,
+//     which all earlier steps need.
 func (s *server) close() error {
 	log, adm, clients, n := s.log, s.adm, s.clients, s.node
 	s.supervisor.Stopping()
@@ -341,7 +342,6 @@ func (s *server) close() error {
 	if err := clients.Close(drain); err != nil {
 		log.Warn("client connections were closed before their commands finished", "reason", err)
 	}
-	n.Forwarder.Drain(drain)
 	cancel()
 	<-regionsClosed
 	liftLimit() // the final RDB file may need to wait for an election
@@ -362,6 +362,7 @@ func (s *server) close() error {
 	if adm.Follower != nil {
 		adm.Follower.Close()
 	}
+	n.Forwarder.Drain()
 	err = errors.Join(err, n.Close())
 	process.Milestone(log, "stopped")
 	return err

@@ -109,8 +109,8 @@ type Forwarder struct {
 
 	retryLimiter atomic.Pointer[context.Context] // see LimitRetries; nil if there is no limit
 
-	draining  atomic.Bool  // see Drain
-	answering atomic.Int32 // Other nodes' batches that are running here.
+	draining     atomic.Bool // see Drain
+	destinations sync.Map    // Of *destination, by node ID.
 
 	checkingLibraries atomic.Bool // a goroutine of FollowLibraries is running
 }
@@ -500,6 +500,12 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 // exchange sends the request that forward has built for u, and returns the complete answer. t is its
 // ticket, or nil.
 func (f *Group) exchange(to *slots.Node, req []byte, u *fsm.Unit, t *ticket) (a answer, err error) {
+	d := f.fw.destination(to.ID)
+	d.calls.Add(1)
+	defer d.calls.Add(-1)
+	if d.leaving() && u.Held == 0 { // A lock on all keys means that other parts may have run.
+		return a, store.ErrNotLeader
+	}
 	svc, giveUp := svcTicketUnit, u.Abandoned
 	switch {
 	case t != nil:

@@ -50,6 +50,7 @@ func (fw *Forwarder) Offer() {
 	}
 	mux.Handle(SvcServer, fw.serveServer)
 	mux.Handle(SvcKill, fw.serveKill)
+	mux.Handle(svcLeaving, fw.serveLeaving)
 	mux.HandleInline(SvcChanged, fw.first.serveChanged)
 	mux.Handle(SvcShard, func(ctx context.Context, from string, req []byte) ([]byte, error) {
 		f, svc, rest, err := fw.addressed(req)
@@ -130,6 +131,7 @@ func (f *Group) send(to *slots.Node, svc byte, req []byte, limit time.Duration, 
 // shards would meanwhile consume elements that no client receives.
 func (fw *Forwarder) Lost(id string) {
 	fw.replies.byNode.Delete(id)
+	fw.destinations.Delete(id)
 	for f := range fw.all() {
 		f.lost(id)
 	}
@@ -190,10 +192,8 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	if sub != nil {
 		notified.Place = sub.count
 	}
-	f.fw.answering.Add(1)
-	defer f.fw.answering.Add(-1)
 	g := f.Here()
-	if g == nil || f.fw.draining.Load() && held == 0 { // A lock on all keys means that other parts may have run.
+	if g == nil || f.fw.draining.Load() && held == 0 {
 		return answer{err: store.ErrNotLeader}.append(nil), nil
 	}
 	s := &f.serving

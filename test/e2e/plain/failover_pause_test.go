@@ -429,6 +429,89 @@ func TestStopOfAllNodesInTurn(t *testing.T) {
 	}
 }
 
+// counters returns steps that each increment a new key, and check the reply.
+func counters(prefix string) (steps []func(*wire.Conn) error) {
+	for i := range 8 {
+		key, n := fmt.Sprint(prefix, "-", i), 0
+		steps = append(steps, func(conn *wire.Conn) error {
+			n++
+			if r, err := conn.Do("INCR", key); flat(r) != strconv.Itoa(n) {
+				return fmt.Errorf("INCR %s got %q, want %d; %v", key, flat(r), n, err)
+			}
+			return nil
+		})
+	}
+	return steps
+}
+
+// TestStopOfPrimaryWithoutSuccessor stops a primary while one other node is down. The busy clients of the
+// third have no majority afterwards, so they must have learned each outcome before.
+func TestStopOfPrimaryWithoutSuccessor(t *testing.T) {
+	c := startShards(t, 3, 1) // The requests that are in transit need real time.
+	primary := e2e.LeaderOf(t, c)
+	e2e.Must(t, c.Terminate((primary+2)%3))
+	var steps []func(*wire.Conn) error
+	for i := range 8 {
+		steps = append(steps, counters(strconv.Itoa(i))...)
+	}
+	addr := c.Addr((primary + 1) % 3)
+	consumers := make([]*wire.Conn, 200)
+	for i := range consumers {
+		consumers[i] = e2e.Dial(t, addr, 30*time.Second)
+		consumers[i].Send("BRPOP", "q", "4")
+		e2e.Must(t, consumers[i].Flush())
+	}
+	advance, stop := repeat(t, addr, steps)
+	advance()
+	e2e.Must(t, c.Terminate(primary))
+	for i, conn := range consumers { // A wait whose outcome is unknown would outlast its timeout.
+		if r, err := conn.Receive(); !r.Null && !strings.HasPrefix(flat(r), "LOADING ") {
+			t.Errorf("consumer %d got %q, %v", i, flat(r), err)
+			break
+		}
+	}
+	advance()
+	for _, err := range stop().(interface{ Unwrap() []error }).Unwrap() {
+		if !strings.Contains(err.Error(), "LOADING ") {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestFailoverAfterMoveToOtherServer lets a node that has seen failovers join a server with lower terms.
+// What it has settled before must not make it repeat a write there.
+func TestFailoverAfterMoveToOtherServer(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		failover := func(c *harness.Cluster, addr, keys string) (victim int) {
+			victim = e2e.LeaderOf(t, c)
+			advance, stop := repeat(t, addr, counters(keys))
+			advance()
+			e2e.Must(t, c.Kill(victim))
+			advance()
+			e2e.Must(t, stop())
+			return victim
+		}
+		old, other, moved := startShards(t, 3, 1), startShards(t, 3, 1), 0
+		for round := range 4 {
+			if e2e.LeaderOf(t, old) == moved {
+				moved = (moved + 1) % 3
+			}
+			e2e.Must(t, errors.Join(old.Restart(failover(old, old.Addr(moved), strconv.Itoa(round))), old.WaitReady(t.Context())))
+		}
+		e2e.Must(t, errors.Join(old.Kill((moved+1)%3), old.Kill((moved+2)%3)))
+		addr, primary := old.Addr(moved), other.Addr(e2e.LeaderOf(t, other))
+		e2e.Must(t, e2e.ErrorOf(sendAll(e2e.Dial(t, addr, time.Minute), "GET k"))) // It waits for a primary in vain.
+		e2e.AwaitText(t, addr, "REPLICAOF", "NO", "ONE", "FORCE")
+		for range 500 { // Its log is then longer than the old one.
+			e2e.Text(t, primary, "INCR", "filler")
+		}
+		e2e.ReplicaOf(t, addr, primary)
+		e2e.AwaitText(t, addr, "CONFIG", "SET", "replica-read-only", "no")
+		e2e.AwaitText(t, addr, "INCR", "filler")
+		failover(other, addr, "new")
+	})
+}
+
 // TestWaitsAtWitness blocks consumers at a node without a replica. They must survive a planned stop of the
 // primary, and also its crash once their node has a replica.
 func TestWaitsAtWitness(t *testing.T) {
