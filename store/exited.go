@@ -10,7 +10,8 @@ import (
 // that is cut off, one that survives knows this, because their machines refuse connections. That changes
 // how it treats writes:
 //
-//   - A primary proposes nothing more, so that it leaves no further outcome unknown.
+//   - A primary proposes nothing more, so that it leaves no further outcome unknown. A voter that stops
+//     cleanly counts as exited before it closes, and stays until the last entries are committed.
 //   - A write whose outcome is already unknown (doubt.go) waits longer. No other node could serve its
 //     client, and workers exit on ErrUncertain.
 
@@ -25,13 +26,30 @@ func (r *Replica) AwaitsRestart(since time.Time) bool {
 
 // awaitMajority waits while this primary cannot commit an entry, until it steps down or a voter returns.
 func (g *Group) awaitMajority() {
-	for g.lacksMajority(g.Replica.opt.Exited) && g.Leading() {
+	// Set building before each check, so that NeedsLeavers cannot miss an entry that has passed it.
+	for g.building.Store(true); g.paused(); g.building.Store(true) {
+		g.building.Store(false)
 		select {
 		case <-g.stopped:
 			return
 		case <-time.After(applyPoll):
 		}
 	}
+}
+
+// paused reports whether this replica is a primary that must not propose.
+func (g *Group) paused() bool { return g.lacksMajority(g.Replica.opt.Exited) && g.Leading() }
+
+// NeedsLeavers reports whether this primary has entries that it could not commit without the voters that
+// have announced their exit.
+func (g *Group) NeedsLeavers() bool {
+	if !g.paused() {
+		return false
+	}
+	building := g.building.Load() // Read it first: an entry is pending before this is cleared.
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return building || len(g.pending) > 0
 }
 
 // lacksMajority reports whether the voters that are not gone are too few. gone may be nil.

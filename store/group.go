@@ -193,6 +193,7 @@ type Group struct {
 	marks        rounds[Mark] // see FetchMark
 	queue        queue
 	proposing    simulated.Mutex // held while entries are built and committed; see Import
+	building     atomic.Bool     // the proposer has passed awaitMajority
 	throttle     backlogThrottle
 	flight       flight
 	gate         gate // holds back commands for slots that are being migrated

@@ -84,6 +84,7 @@ func (g *Group) proposeLoop() {
 		gather.got(len(reqs), waiting)
 		g.proposing.Lock()
 		g.proposeAll(g.Snapshots.dropTooLate(reqs), gather)
+		g.building.Store(false)
 		g.proposing.Unlock()
 	}
 }

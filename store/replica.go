@@ -62,7 +62,7 @@ type ReplicaOptions struct {
 	Silence func() time.Duration
 	// Fast, if set, reports whether failures are detected sooner than Silence; see silence.go.
 	Fast func() bool
-	// Exited, if set, reports whether a node's process is known not to be running. Restarting, if set,
+	// Exited, if set, reports whether a node's process has ended or is about to. Restarting, if set,
 	// reports whether it is worth waiting for that process. See exited.go.
 	Exited, Restarting func(node string) bool
 	// CacheBytes bounds the entries kept in memory; the default is 4 MiB.

@@ -15,22 +15,30 @@ import (
 // asks each of them to send nothing more. A sender confirms that once it has all its answers, including
 // the chunks of large replies. The node then ends their blocked commands, and reports that.
 //
+// Nor may it leave an outcome unknown at a primary whose majority it takes away, as when all nodes stop.
+// It therefore tells the other connected nodes too. Such a primary proposes nothing more, and confirms
+// once its entries are committed (store/exited.go).
+//
 // The alternative was for the node to refuse batches until none is running. But their senders retry at
 // once, so that some request is always in transit when the connections close.
 
 // svcLeaving announces that the caller is about to stop: nothing -> nothing.
 const svcLeaving byte = 43
 
-// drainTimeout limits Drain, because a sender may hang.
-const drainTimeout = 5 * time.Second
+// Drain has limits, because another node may hang.
+const (
+	drainTimeout  = 5 * time.Second
+	commitTimeout = 2 * time.Second // For a node that has forwarded nothing.
+)
 
 // destination is this node's record of another one to which it forwards batches.
 type destination struct {
 	calls    atomic.Int32
 	leavesBy atomic.Pointer[time.Time] // It expires in case the node's exit goes unnoticed.
+	left     atomic.Bool               // Its connections have closed since it announced that.
 }
 
-// destination returns the record of a node. Lost deletes it.
+// destination returns the record of a node.
 func (fw *Forwarder) destination(node string) *destination {
 	d, ok := fw.destinations.Load(node)
 	if !ok {
@@ -39,36 +47,68 @@ func (fw *Forwarder) destination(node string) *destination {
 	return d.(*destination)
 }
 
-// leaving reports whether the node is about to stop. Count a call before checking this.
-func (d *destination) leaving() bool {
+// announced reports whether the node has recently announced that it stops.
+func (d *destination) announced() bool {
 	by := d.leavesBy.Load()
 	return by != nil && time.Now().Before(*by)
+}
+
+// leaving reports whether the node is about to stop. Count a call before checking this.
+func (d *destination) leaving() bool { return d.announced() && !d.left.Load() }
+
+// Leaves reports whether a node is about to stop, or has just done so and has not returned.
+func (fw *Forwarder) Leaves(node string) bool {
+	found, _ := fw.destinations.Load(node)
+	d, ok := found.(*destination)
+	return ok && d.announced() && (!d.left.Load() || !fw.n.Mux().Up(node))
+}
+
+// disconnected updates the record of a node whose connections have closed.
+func (fw *Forwarder) disconnected(node string) {
+	if d := fw.destination(node); d.announced() {
+		d.left.Store(true)
+	} else {
+		fw.destinations.Delete(node)
+	}
 }
 
 // serveLeaving implements svcLeaving.
 func (fw *Forwarder) serveLeaving(ctx context.Context, from string, _ []byte) ([]byte, error) {
 	d := fw.destination(from)
+	d.left.Store(false)
 	d.leavesBy.Store(new(time.Now().Add(2 * drainTimeout)))
 	for d.calls.Load() > 0 && retry.SleepOrStop(ctx, fw.n.Stopping(), retryAfter) {
+	}
+	for f := range fw.all() {
+		for g := f.replica(); g != nil && g.NeedsLeavers() && retry.SleepOrStop(ctx, fw.n.Stopping(), retryAfter); {
+		}
 	}
 	return nil, nil
 }
 
-// Drain returns once other nodes have the outcome of all that they have forwarded to this one. Call it
-// just before the node closes.
+// Drain returns once other nodes need this one for no outcome. Call it just before the node closes.
 func (fw *Forwarder) Drain() {
+	if !fw.n.Several() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	fw.draining.Store(true) // Release 0.8.0 does not know svcLeaving.
-	var senders sync.WaitGroup
-	for id := range fw.replies.byNode.Range {
-		if to := fw.n.Map().Nodes[id.(string)]; to != nil {
-			senders.Go(func() { // Bounded by ctx and awaited below.
-				_, _ = fw.n.Mux().Call(ctx, to.ID, to.PeerAddr(), svcLeaving, nil) // The node stops anyway.
-			})
+	var calls sync.WaitGroup
+	for _, to := range fw.n.Map().Nodes {
+		limit := commitTimeout
+		if _, sender := fw.replies.byNode.Load(to.ID); sender {
+			limit = drainTimeout
+		} else if to.ID == fw.n.ID() || !fw.n.Mux().Up(to.ID) {
+			continue
 		}
+		calls.Go(func() { // Bounded by limit and awaited below.
+			ctx, cancel := context.WithTimeout(ctx, limit)
+			defer cancel()
+			_, _ = fw.n.Mux().Call(ctx, to.ID, to.PeerAddr(), svcLeaving, nil) // The node stops anyway.
+		})
 	}
-	senders.Wait()
+	calls.Wait()
 	for f := range fw.all() {
 		for f.serving.endAllWaits() && retry.Sleep(ctx, retryAfter) {
 		}

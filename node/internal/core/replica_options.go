@@ -10,7 +10,6 @@ import (
 type FailureHandler interface {
 	HandleStall(led *store.Replica)
 	HandleReplacement(formerLeader string)
-	HasExited(node string) bool
 	ExpectsRestart(node string) bool
 }
 
@@ -27,7 +26,7 @@ func (c *Core) ReplicaOptions(group uint32) store.ReplicaOptions {
 		Timeout: c.Options.Timeout, Silence: c.SilenceTimeout, Fast: c.FastFailover, OnLeaderKnown: c.Pace.Stir}
 	if c.failures != nil {
 		o.OnStalled, o.OnReplaced = c.failures.HandleStall, c.failures.HandleReplacement
-		o.Exited, o.Restarting = c.failures.HasExited, c.failures.ExpectsRestart
+		o.Restarting = c.failures.ExpectsRestart
 	}
 	return o
 }

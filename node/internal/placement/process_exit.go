@@ -69,7 +69,7 @@ func (ld *Leadership) HandleDisconnect(id string) {
 	}
 }
 
-// HasExited implements store.ReplicaOptions.Exited.
+// HasExited reports whether a node's machine has recently refused connections to it.
 func (ld *Leadership) HasExited(id string) bool { return !ld.n.Mux.Up(id) && ld.refusedLately(id) }
 
 // ExpectsRestart implements store.ReplicaOptions.Restarting. It stays true while a restarted process

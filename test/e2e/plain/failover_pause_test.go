@@ -429,6 +429,50 @@ func TestStopOfAllNodesInTurn(t *testing.T) {
 	}
 }
 
+// TestStopOfAllNodesLosesNothing stops all nodes of busy clients, at once or with the primary last. An
+// entry that is in flight when the majority goes would be committed after the restart, without its client.
+func TestStopOfAllNodesLosesNothing(t *testing.T) {
+	for _, tc := range []struct {
+		shards int
+		atOnce bool
+	}{{1, true}, {1, false}, {4, true}} {
+		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				c, j := startShards(t, 3, tc.shards), &jobs{delivered: map[string]int{}}
+				for range e2e.Scaled(5, 2) {
+					primary := e2e.LeaderOf(t, c)
+					producers, consumers := j.workers()
+					var stops []func() error
+					for node := range 3 {
+						advance, stop := repeat(t, c.Addr(node), append(producers, consumers...))
+						advance()
+						stops = append(stops, stop)
+					}
+					var stopping sync.WaitGroup
+					for i := range 3 {
+						stopping.Go(func() {
+							if err := c.Terminate((primary + 1 + i) % 3); err != nil {
+								t.Error(err)
+							}
+						})
+						if !tc.atOnce {
+							stopping.Wait()
+						}
+					}
+					stopping.Wait()
+					for _, stop := range stops {
+						if err := stop(); strings.Contains(fmt.Sprint(err), "UNCERTAIN") {
+							t.Error(err)
+						}
+					}
+					e2e.Must(t, errors.Join(c.Restart(0), c.Restart(1), c.Restart(2), c.WaitReady(t.Context())))
+				}
+				j.check(t, c.Addr(0))
+			})
+		})
+	}
+}
+
 // counters returns steps that each increment a new key, and check the reply.
 func counters(prefix string) (steps []func(*wire.Conn) error) {
 	for i := range 8 {
