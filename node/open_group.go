@@ -152,7 +152,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 		OnPanic:     func(g *store.Group, e *fsm.PanicError) { n.Repair.HandlePanic(group, g, e) },
 	}
 	o.Replica.Witness, o.Replica.Lease, o.Replica.Clock = n.Placement.IsWitness, n.Reads.LeaseDuration, n.core.Options.Clock
-	o.Replica.Exited = func(id string) bool { return n.Forwarder.Leaves(id) || n.Leadership.HasExited(id) }
+	o.Replica.Absent = func(id string) bool { return n.Forwarder.Leaves(id) || !n.core.Mux.Up(id) }
 	o.Replica.Successor = func(id raft.ServerID) bool {
 		return n.Leadership.IsSuccessor(group, string(id)) && !n.Health.DiskFull(slots.NodeOf(string(id)))
 	}

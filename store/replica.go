@@ -62,9 +62,9 @@ type ReplicaOptions struct {
 	Silence func() time.Duration
 	// Fast, if set, reports whether failures are detected sooner than Silence; see silence.go.
 	Fast func() bool
-	// Exited, if set, reports whether a node's process has ended or is about to. Restarting, if set,
-	// reports whether it is worth waiting for that process. See exited.go.
-	Exited, Restarting func(node string) bool
+	// Absent, if set, reports whether a node is disconnected or about to stop. Restarting, if set,
+	// reports whether it is worth waiting for its process. See absent.go.
+	Absent, Restarting func(node string) bool
 	// CacheBytes bounds the entries kept in memory; the default is 4 MiB.
 	CacheBytes int
 

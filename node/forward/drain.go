@@ -17,7 +17,7 @@ import (
 //
 // Nor may it leave an outcome unknown at a primary whose majority it takes away, as when all nodes stop.
 // It therefore tells the other connected nodes too. Such a primary proposes nothing more, and confirms
-// once its entries are committed (store/exited.go).
+// once its entries are committed (store/absent.go).
 //
 // The alternative was for the node to refuse batches until none is running. But their senders retry at
 // once, so that some request is always in transit when the connections close.
@@ -35,10 +35,9 @@ const (
 type destination struct {
 	calls    atomic.Int32
 	leavesBy atomic.Pointer[time.Time] // It expires in case the node's exit goes unnoticed.
-	left     atomic.Bool               // Its connections have closed since it announced that.
 }
 
-// destination returns the record of a node.
+// destination returns the record of a node. Lost deletes it.
 func (fw *Forwarder) destination(node string) *destination {
 	d, ok := fw.destinations.Load(node)
 	if !ok {
@@ -47,35 +46,21 @@ func (fw *Forwarder) destination(node string) *destination {
 	return d.(*destination)
 }
 
-// announced reports whether the node has recently announced that it stops.
-func (d *destination) announced() bool {
+// leaving reports whether the node is about to stop. Count a call before checking this.
+func (d *destination) leaving() bool {
 	by := d.leavesBy.Load()
 	return by != nil && time.Now().Before(*by)
 }
 
-// leaving reports whether the node is about to stop. Count a call before checking this.
-func (d *destination) leaving() bool { return d.announced() && !d.left.Load() }
-
-// Leaves reports whether a node is about to stop, or has just done so and has not returned.
+// Leaves reports whether a node is about to stop.
 func (fw *Forwarder) Leaves(node string) bool {
-	found, _ := fw.destinations.Load(node)
-	d, ok := found.(*destination)
-	return ok && d.announced() && (!d.left.Load() || !fw.n.Mux().Up(node))
-}
-
-// disconnected updates the record of a node whose connections have closed.
-func (fw *Forwarder) disconnected(node string) {
-	if d := fw.destination(node); d.announced() {
-		d.left.Store(true)
-	} else {
-		fw.destinations.Delete(node)
-	}
+	d, ok := fw.destinations.Load(node)
+	return ok && d.(*destination).leaving()
 }
 
 // serveLeaving implements svcLeaving.
 func (fw *Forwarder) serveLeaving(ctx context.Context, from string, _ []byte) ([]byte, error) {
 	d := fw.destination(from)
-	d.left.Store(false)
 	d.leavesBy.Store(new(time.Now().Add(2 * drainTimeout)))
 	for d.calls.Load() > 0 && retry.SleepOrStop(ctx, fw.n.Stopping(), retryAfter) {
 	}

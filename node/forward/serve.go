@@ -131,7 +131,7 @@ func (f *Group) send(to *slots.Node, svc byte, req []byte, limit time.Duration, 
 // shards would meanwhile consume elements that no client receives.
 func (fw *Forwarder) Lost(id string) {
 	fw.replies.byNode.Delete(id)
-	fw.disconnected(id)
+	fw.destinations.Delete(id)
 	for f := range fw.all() {
 		f.lost(id)
 	}

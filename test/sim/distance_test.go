@@ -302,6 +302,22 @@ func TestBrokenPipelineCommitsNothing(t *testing.T) {
 	})
 }
 
+// TestNothingIsProposedWithoutVoters stops the followers in turn. The machine of the first is then
+// switched off, so it does not even refuse connections.
+func TestNothingIsProposedWithoutVoters(t *testing.T) {
+	atDistance(t, 3, func(t *testing.T, s *distantServer) {
+		s.crash(s.follower)
+		time.Sleep(time.Second)
+		s.net.Isolate(s.members[s.follower].name)
+		time.Sleep(time.Minute)
+		s.crash((s.leader + 2) % 3)
+		time.Sleep(5 * roundTrip)
+		if reply := <-s.send(s.leader, "SET", "key", "new"); reply != store.ErrNotLeader.Error() {
+			t.Errorf("SET without a majority: %q", reply)
+		}
+	})
+}
+
 // TestLateReadGetsItsOwnRound checks that a read at a follower sees a write that was acknowledged
 // while an earlier read's mark was on its way back.
 func TestLateReadGetsItsOwnRound(t *testing.T) {

@@ -50,7 +50,7 @@ func (ld *Leadership) HandleDisconnect(id string) {
 		return
 	}
 	// In cluster mode, a node that leads nothing can be marked as failed before the silence timeout. In
-	// plain mode, only HasExited needs to know.
+	// plain mode, only ExpectsRestart needs to know.
 	marks := len(ld.ledBy(id)) > 0 || ld.n.ClusterMode()
 	ended := ld.ended(id)
 	if ld.leaders.ExitCheckDone(id); !marks {
@@ -69,16 +69,11 @@ func (ld *Leadership) HandleDisconnect(id string) {
 	}
 }
 
-// HasExited reports whether a node's machine has recently refused connections to it.
-func (ld *Leadership) HasExited(id string) bool { return !ld.n.Mux.Up(id) && ld.refusedLately(id) }
-
 // ExpectsRestart implements store.ReplicaOptions.Restarting. It stays true while a restarted process
 // joins the next election. A node that is stopping does not wait for others.
-func (ld *Leadership) ExpectsRestart(id string) bool { return !ld.IsLeaving() && ld.refusedLately(id) }
-
-func (ld *Leadership) refusedLately(id string) bool {
+func (ld *Leadership) ExpectsRestart(id string) bool {
 	to := ld.n.Map().Nodes[id]
-	return to != nil && ld.n.Mux.Refused(id, to.PeerAddr(), retry.BudgetTime)
+	return to != nil && !ld.IsLeaving() && ld.n.Mux.Refused(id, to.PeerAddr(), retry.BudgetTime)
 }
 
 // ledBy returns the local replicas of the groups that the given node leads.

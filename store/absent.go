@@ -6,13 +6,12 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// If the processes of too many voters have exited, the shard has no majority anywhere. Unlike a replica
-// that is cut off, one that survives knows this, because their machines refuse connections. That changes
-// how it treats writes:
+// This file limits the writes whose outcome stays unknown when a shard loses its majority:
 //
-//   - A primary proposes nothing more, so that it leaves no further outcome unknown. A voter that stops
-//     cleanly counts as exited before it closes, and stays until the last entries are committed.
-//   - A write whose outcome is already unknown (doubt.go) waits longer. No other node could serve its
+//   - A primary proposes nothing while too many voters are disconnected. A voter that stops cleanly
+//     counts as such before it closes, and stays until the last entries are committed.
+//   - A write whose outcome is already unknown (doubt.go) waits longer if the machines of those voters
+//     refuse connections. The shard then has no majority anywhere, so no other node could serve the
 //     client, and workers exit on ErrUncertain.
 
 // restartTimeout limits that wait.
@@ -38,7 +37,7 @@ func (g *Group) awaitMajority() {
 }
 
 // paused reports whether this replica is a primary that must not propose.
-func (g *Group) paused() bool { return g.lacksMajority(g.Replica.opt.Exited) && g.Leading() }
+func (g *Group) paused() bool { return g.lacksMajority(g.Replica.opt.Absent) && g.Leading() }
 
 // NeedsLeavers reports whether this primary has entries that it could not commit without the voters that
 // have announced their exit.
