@@ -40,6 +40,7 @@ type queueForKeys struct {
 // queuePosition describes how a request waits for keys.
 type queuePosition struct {
 	since time.Time // when it began to wait; zero if it has not waited
+	stuck time.Time // when it was first found waiting for a stuck lock; zero if it is not
 
 	always bool            // it never waits
 	locks  bool            // it will lock the keys
@@ -348,7 +349,11 @@ func (t *turns) next(q *request) error {
 		return p.ctx.Err()
 	case p.since.IsZero():
 		p.since = time.Now()
-	case lock != 0 && time.Since(p.since) > t.l.waitLimit && t.l.age(lock) > t.l.waitLimit && !t.l.progresses(lock):
+	case lock == 0 || time.Since(p.since) <= t.l.waitLimit || t.l.age(lock) <= t.l.waitLimit || t.l.progresses(lock):
+		p.stuck = time.Time{}
+	case p.stuck.IsZero(): // If the process was frozen, it now has time to learn that it was replaced.
+		p.stuck = time.Now()
+	case time.Since(p.stuck) > t.l.waitLimit/10:
 		return ErrLent
 	}
 	return errWaits

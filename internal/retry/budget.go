@@ -27,12 +27,18 @@ func (b *Budget) OrNew() *Budget {
 
 // Charge deducts the time from since until now, and reports whether any is left. It deducts nothing
 // from before the last charge, so nested and parallel attempts count once.
+//
+// One long period does not take the last fifth. The process may have been frozen, or have waited for
+// one that was, and has then had no chance to find the new primary.
 func (b *Budget) Charge(since time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	b.spent += max(0, min(now.Sub(since), now.Sub(b.until)))
-	b.until = now
+	period := max(0, min(now.Sub(since), now.Sub(b.until)))
+	if left := BudgetTime*4/5 - b.spent; left > 0 {
+		period = min(period, left)
+	}
+	b.spent, b.until = b.spent+period, now
 	return b.spent < BudgetTime
 }
 

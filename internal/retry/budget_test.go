@@ -24,3 +24,15 @@ func TestBudgetCountsOnlyChargedTimeOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestBudgetOutlastsOneLongPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b Budget
+		for _, want := range []bool{true, false} {
+			began := time.Now()
+			if time.Sleep(time.Minute); b.Charge(began) != want {
+				t.Errorf("time is left: %t", !want)
+			}
+		}
+	})
+}

@@ -54,7 +54,9 @@ func (fw *Forwarder) Offer() {
 	mux.HandleInline(SvcChanged, fw.first.serveChanged)
 	mux.Handle(SvcShard, func(ctx context.Context, from string, req []byte) ([]byte, error) {
 		f, svc, rest, err := fw.addressed(req)
-		if err != nil {
+		if err == store.ErrNotLeader && (svc == SvcUnit || svc == SvcHeldUnit || svc == svcTicketUnit) {
+			return answer{err: err}.append(nil), nil // A failed call would leave the batch's outcome unknown.
+		} else if err != nil {
 			return nil, err
 		}
 		serve := f.services()[svc]
@@ -97,7 +99,7 @@ func (fw *Forwarder) addressed(req []byte) (f *Group, svc byte, rest []byte, err
 	}
 	id := binary.BigEndian.Uint32(req)
 	if fw.n.Map().Groups[id] == nil && fw.n.Replica(id) == nil {
-		return nil, 0, nil, store.ErrNotLeader
+		return nil, req[4], nil, store.ErrNotLeader
 	}
 	return fw.Of(id), req[4], req[5:], nil
 }

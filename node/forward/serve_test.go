@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport/peer"
 )
 
@@ -33,6 +34,16 @@ func TestTruncatedRequests(t *testing.T) {
 					t.Errorf("service %d, %d of %d bytes: %v", svc, size, len(request), err)
 				}
 			}
+		}
+	})
+}
+
+// TestWriteForUnknownShard sends a write to a node that has just started, and has no slot map yet. The
+// sender may have no replica in which to find the outcome, so the refusal must be definite.
+func TestWriteForUnknownShard(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, _ *fakeNode) {
+		if err := follower.fw.Of(7).forward(follower.fw.Leader(), unit("INCR", "n")); err != store.ErrNotLeader {
+			t.Errorf("the outcome is %v", err)
 		}
 	})
 }

@@ -103,7 +103,7 @@ func (l *Coordinator) wouldWait(s *operation) (what *fsm.Blocked, err error) {
 			return 0, err
 		}
 		if !ok {
-			return 0, errRetry
+			return 0, errLocked
 		}
 		if what, _, err = l.scratchPool.Wait(&s.Ops[0], nil, valuesOf(looks), l.n.Map().Level, time.Now().UnixMilli()); err != nil || what == nil {
 			l.unwatch(looks) // The command will read the keys again when it runs.

@@ -449,11 +449,15 @@ func (l *Coordinator) serveLent(_ context.Context, _ string, r *reader) ([]byte,
 // call sends a request to another node, in chunks if it is large, and returns the response. An
 // undelivered request yields store.ErrNotLeader, and one that may have arrived store.ErrUncertain.
 func (l *Coordinator) call(to *slots.Node, svc byte, req []byte) (*reader, error) {
+	return l.callWithin(callTimeout, to, svc, req)
+}
+
+func (l *Coordinator) callWithin(timeout time.Duration, to *slots.Node, svc byte, req []byte) (*reader, error) {
 	req, err := l.wrap(to, req)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := l.n.Mux().TransferContext(context.Background(), to.ID, callTimeout)
+	ctx, cancel := l.n.Mux().TransferContext(context.Background(), to.ID, timeout)
 	defer cancel()
 	b, err := l.n.Mux().Call(ctx, to.ID, to.PeerAddr(), svc, req)
 	return l.unwrap(to, b, err)

@@ -150,6 +150,9 @@ func (l *Coordinator) partsOf(s *operation) ([]part, error) {
 	return parts, nil
 }
 
+// errLocked means that another transaction holds a key. The caller limits its attempts.
+var errLocked = errors.New("a key is locked")
+
 // errRetry means that a transaction did not run, for a transient reason.
 var errRetry = errors.New("the transaction must be retried")
 
@@ -165,7 +168,7 @@ func (l *Coordinator) retryUntil(budget *retry.Budget, try func() (waited time.D
 		switch waited, err := try(); {
 		case err == errRetryNow:
 			return dispatch.Advanced()
-		case err == store.ErrAllKeysLocked, err == errBacklog: // Both last for a limited time.
+		case err == store.ErrAllKeysLocked, err == errBacklog, err == errLocked: // All last for a limited time.
 			return dispatch.Blocked()
 		case err == errRetry, errors.Is(err, store.ErrUnserved):
 			return dispatch.Failed(store.ErrNotLeader).After(waited)

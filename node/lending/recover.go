@@ -296,8 +296,9 @@ func (l *Coordinator) inProgress(tx *fsm.Across) bool {
 	if to == nil {
 		return false
 	}
-	on, err := l.question(to, askOurs, wire.AppendBytes(nil, tx.ID))
-	return on && err == nil
+	// A node that is frozen must not keep the keys locked for long. One that is only slow tries again.
+	r, err := l.callWithin(oldLockAge, to, svcAsk, wire.AppendBytes([]byte{askOurs}, tx.ID))
+	return err == nil && r.Byte() == 1 && r.end() == nil
 }
 
 // isRemoved reports whether a shard has been removed, which requires that it has no pending

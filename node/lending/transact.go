@@ -430,7 +430,13 @@ func (l *Coordinator) runUnits(r *prepared, units []*fsm.Unit) ([]fsm.Outcome, e
 // run, it returns store.ErrUncertain. Otherwise it releases the locks and returns the cause.
 func (l *Coordinator) notRun(r *prepared, outcomes []fsm.Outcome, err error) error {
 	switch {
-	case errors.Is(err, store.ErrUncertain), err == nil && (outcomes[0] == fsm.TxUnknown || outcomes[0] == fsm.TxOver):
+	case err == nil && outcomes[0] == fsm.TxOver:
+		// Recovery has aborted it while this node was silent. No earlier attempt can have committed,
+		// because a request is repeated only if it was not executed.
+		l.ticks.forget(r.tx.Home)
+		l.resolveLocks(r.tx, r.participants)
+		return errRetry
+	case errors.Is(err, store.ErrUncertain), err == nil && outcomes[0] == fsm.TxUnknown:
 		l.ticks.forget(r.tx.Home)
 		if !l.neverRan(r.tx, &r.loans[0]) {
 			return store.ErrUncertain

@@ -222,6 +222,46 @@ func TestFailoverIsOnlyAPause(t *testing.T) {
 	}
 }
 
+// TestFreezeIsOnlyAPause freezes a primary for longer than a command waits for one. Its own clients must
+// get their exact replies too, and their transactions must not keep the keys of others locked.
+func TestFreezeIsOnlyAPause(t *testing.T) {
+	t.Parallel()
+	c, j := startShards(t, 3, 4), &jobs{delivered: map[string]int{}}
+	producers, consumers := j.workers()
+	for round := 0; round < e2e.Scaled(6, 1) && !t.Failed(); round++ {
+		var advances []func()
+		var stops []func() error
+		for node := range 3 {
+			steps, n := append(producers, consumers...), 0
+			steps = append(steps, func(conn *wire.Conn) error {
+				n++
+				keys := fmt.Sprint(round, "-", node)
+				replies, err := sendAll(conn, "MULTI", "INCR {a}"+keys, "INCR {c}"+keys, "EXEC")
+				if got := flat(replies...); got != fmt.Sprint("OK QUEUED QUEUED ", n, n) {
+					return fmt.Errorf("transaction %d got %q, %v", n, got, err)
+				}
+				return nil
+			})
+			advance, stop := repeat(t, c.Addr(node), steps)
+			advances, stops = append(advances, advance), append(stops, stop)
+			advance()
+		}
+		victim := e2e.LeaderOf(t, c)
+		e2e.Pause(t, c, victim)
+		time.Sleep(6 * time.Second) // The pause is the input.
+		advances[(victim+1)%3]()
+		e2e.Resume(t, c, victim)
+		advances[victim]()
+		for node, stop := range stops {
+			if err := stop(); err != nil {
+				t.Errorf("round %d, node %d, with node %d frozen: %v", round, node, victim, err)
+			}
+		}
+		e2e.Must(t, c.WaitReady(t.Context()))
+	}
+	j.check(t, c.Addr(0))
+}
+
 // TestPlannedStopLosesNothing stops the node of busy clients. Each command that takes effect must get
 // its reply, and no pipeline may get only some of its replies.
 func TestPlannedStopLosesNothing(t *testing.T) {
