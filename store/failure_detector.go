@@ -263,7 +263,9 @@ func (d *failureDetector) checkQuorum(passed, limit time.Duration) {
 	links, watched := r.trans.(linkWatcher)
 	limit = r.tolerance() // Fast failover may shorten the configured limit.
 	for _, s := range others {
-		if d.silent[s.ID] += passed; answered[s.ID] || watched && links.SendingTo(s.ID, s.Address, passed) {
+		// A voter that is about to stop still answers, but no entry relies on it any more (absent.go).
+		absent := r.opt.Absent != nil && r.opt.Absent(slots.NodeOf(string(s.ID)))
+		if d.silent[s.ID] += passed; !absent && (answered[s.ID] || watched && links.SendingTo(s.ID, s.Address, passed)) {
 			d.silent[s.ID] = 0
 		}
 		if d.silent[s.ID] < limit {

@@ -99,6 +99,8 @@ type Options struct {
 type Coordinator struct {
 	n           Node
 	opt         Options
+	alive       context.Context // It ends when the node stops, so that no call delays that.
+	close       context.CancelFunc
 	scratchPool *fsm.ScratchPool
 	chunked     shardrpc.Messages
 	ticks       ticks
@@ -142,7 +144,8 @@ func New(n Node, o Options) *Coordinator {
 		o.Logger = hclog.NewNullLogger()
 	}
 	limit := func() int64 { return min(maxValues, budget.Memory()/16) }
-	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{threshold: knob.LargeValue.Of(largeBytes)},
+	alive, cancel := context.WithCancel(context.Background())
+	return &Coordinator{n: n, opt: o, alive: alive, close: cancel, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{threshold: knob.LargeValue.Of(largeBytes)},
 		// Other nodes may still hold the numbers of an earlier process.
 		number:  rand.Uint64() >> 2,
 		running: make(chan struct{}, maxRunningBatches), backlogged: make(chan struct{}, 1),
@@ -218,6 +221,7 @@ func (d *later) do(f func()) {
 // runLater starts a goroutine for each queued function. Owned by Node. It stops when n.Stopping()
 // closes; Close waits.
 func (l *Coordinator) runLater() {
+	defer l.close()
 	for {
 		select {
 		case <-l.n.Stopping():

@@ -457,7 +457,7 @@ func (l *Coordinator) callWithin(timeout time.Duration, to *slots.Node, svc byte
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := l.n.Mux().TransferContext(context.Background(), to.ID, timeout)
+	ctx, cancel := l.n.Mux().TransferContext(l.alive, to.ID, timeout)
 	defer cancel()
 	b, err := l.n.Mux().Call(ctx, to.ID, to.PeerAddr(), svc, req)
 	return l.unwrap(to, b, err)

@@ -475,7 +475,7 @@ func TestStopOfAllNodesLosesNothing(t *testing.T) {
 	for _, tc := range []struct {
 		shards int
 		atOnce bool
-	}{{1, true}, {1, false}, {4, true}} {
+	}{{1, true}, {1, false}, {4, true}, {4, false}} {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
 			simulation.Run(t, func(t *testing.T) {
 				c, j := startShards(t, 3, tc.shards), &jobs{delivered: map[string]int{}}
@@ -491,8 +491,10 @@ func TestStopOfAllNodesLosesNothing(t *testing.T) {
 					var stopping sync.WaitGroup
 					for i := range 3 {
 						stopping.Go(func() {
-							if err := c.Terminate((primary + 1 + i) % 3); err != nil {
-								t.Error(err)
+							// A node that has a majority must be gone before the others forget its announcement.
+							began := time.Now()
+							if err := c.Terminate((primary + 1 + i) % 3); err != nil || !tc.atOnce && i < 2 && time.Since(began) > 9*time.Second {
+								t.Errorf("stop %d took %v; %v", i, time.Since(began), err)
 							}
 						})
 						if !tc.atOnce {
