@@ -26,7 +26,7 @@ func (r *Replica) AwaitsRestart(since time.Time) bool {
 // awaitMajority waits while this primary cannot commit an entry, until it steps down or a voter returns.
 func (g *Group) awaitMajority() {
 	// Set building before each check, so that NeedsLeavers cannot miss an entry that has passed it.
-	for g.building.Store(true); g.paused(); g.building.Store(true) {
+	for g.building.Store(true); g.cannotCommit(); g.building.Store(true) {
 		g.building.Store(false)
 		select {
 		case <-g.stopped:
@@ -36,13 +36,13 @@ func (g *Group) awaitMajority() {
 	}
 }
 
-// paused reports whether this replica is a primary that must not propose.
-func (g *Group) paused() bool { return g.lacksMajority(g.Replica.opt.Absent) && g.Leading() }
+// cannotCommit reports whether this replica is a primary that must not propose.
+func (g *Group) cannotCommit() bool { return g.lacksMajority(g.Replica.opt.Absent) && g.Leading() }
 
 // NeedsLeavers reports whether this primary has entries that it could not commit without the voters that
 // have announced their exit.
 func (g *Group) NeedsLeavers() bool {
-	if !g.paused() {
+	if !g.cannotCommit() {
 		return false
 	}
 	building := g.building.Load() // Read it first: an entry is pending before this is cleared.
