@@ -27,13 +27,26 @@ const announceDelay = 500 * time.Millisecond
 // Sentinels announce as the master of the whole server. It is safe for concurrent use.
 type changeover struct {
 	enabled atomic.Bool
-	led     atomic.Bool  // The node was the primary at the last check.
-	lost    atomic.Int64 // When a write first noticed the loss of that role, in Unix ns.
+	ask     atomic.Pointer[func() bool]
+	led     atomic.Bool // The node was the primary at the last check.
+	lost    atomic.Pointer[demotion]
+}
+
+// demotion is one loss of the primary's role.
+type demotion struct {
+	at       time.Time     // When a write first noticed it.
+	decided  chan struct{} // Closed once listened is valid.
+	listened bool          // Clients may be following a Sentinel.
 }
 
 // Listen sets whether this node's clients may be following a Sentinel's announcements. If so, their
 // writes are briefly delayed after the node stops being the primary.
 func (fw *Forwarder) Listen(on bool) { fw.changeover.enabled.Store(on) }
+
+// ConfirmListenWith sets a function that finds out what Listen reports periodically. If Listen is
+// off when the node stops being the primary, writes wait for ask, because a client may just have
+// subscribed at another node.
+func (fw *Forwarder) ConfirmListenWith(ask func() bool) { fw.changeover.ask.Store(&ask) }
 
 // markPrimary records that this node is the first shard's primary.
 func (c *changeover) markPrimary() {
@@ -46,14 +59,21 @@ func (c *changeover) markPrimary() {
 // delay.
 func (c *changeover) remaining() time.Duration {
 	if c.led.Load() {
-		c.lost.Store(time.Now().UnixNano())
+		d := &demotion{at: time.Now(), decided: make(chan struct{})}
+		c.lost.Store(d)
 		c.led.Store(false) // Last, so that a concurrent write finds either led or lost.
+		ask := c.ask.Load()
+		d.listened = c.enabled.Load() || ask != nil && (*ask)()
+		close(d.decided)
 	}
-	lost := c.lost.Load()
-	if lost == 0 || !c.enabled.Load() {
+	d := c.lost.Load()
+	if d == nil || time.Since(d.at) >= announceDelay {
 		return 0
 	}
-	return announceDelay - time.Duration(time.Now().UnixNano()-lost)
+	if <-d.decided; !d.listened {
+		return 0
+	}
+	return announceDelay - time.Since(d.at)
 }
 
 // awaitAnnouncement delays a client's write until the new primary has been announced, and reports

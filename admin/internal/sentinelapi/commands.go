@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,9 +30,6 @@ const errNoMaster = "ERR No such master with that name"
 
 // handOverLimit is the timeout of SENTINEL FAILOVER.
 const handOverLimit = 5 * time.Second
-
-// listenedWithin is how long a handover waits for nodes that may be down.
-const listenedWithin = 300 * time.Millisecond
 
 // catalog is what the shared handlers need from an Embedded or a Process.
 type catalog interface {
@@ -267,7 +263,6 @@ func (s *service) handOver(ctx context.Context) string {
 	if !s.hasSuccessor(g) {
 		return errNoGoodReplica
 	}
-	s.learnListened(ctx)
 	err := g.HandOver(ctx)
 	switch {
 	case errors.Is(err, store.ErrNobodyThere):
@@ -276,27 +271,6 @@ func (s *service) handOver(ctx context.Context) string {
 		return "ERR Leadership transfer failed: " + err.Error()
 	}
 	return ""
-}
-
-// learnListened asks the other nodes whether they have subscribers to +switch-master. Their last
-// status is seconds old. If a client has subscribed since, this node would accept writes that the
-// client then sends again to the new primary (node/forward/changeover.go).
-func (s *service) learnListened(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, listenedWithin)
-	defer cancel()
-	s.mu.Lock()
-	ids := slices.Collect(maps.Keys(s.peers))
-	s.mu.Unlock()
-	var wg sync.WaitGroup
-	for _, id := range ids {
-		wg.Go(func() { s.ping(ctx, id) })
-	}
-	wg.Wait()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.listenedLocked() {
-		s.node().Forwarder.Listen(true)
-	}
 }
 
 // hasSuccessor reports whether another node could lead. A new node cannot until it has received the

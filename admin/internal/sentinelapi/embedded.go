@@ -76,6 +76,7 @@ func (s *Embedded) Watch(clients *transport.Server, demoted func() bool, stop <-
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
+	n.Forwarder.ConfirmListenWith(func() bool { return s.askListened(ctx) })
 	wg.Go(func() { s.watch(ctx) })
 	for {
 		s.ports.Load().review()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,8 +32,9 @@ import (
 
 const (
 	refreshInterval      = 100 * time.Millisecond
-	quietRefreshInterval = time.Second // Used while nothing changes.
-	pingInterval         = time.Second // Also the timeout of a ping.
+	quietRefreshInterval = time.Second            // Used while nothing changes.
+	pingInterval         = time.Second            // Also the timeout of a ping.
+	listenedTimeout      = 300 * time.Millisecond // How long writes wait for nodes that may be down.
 )
 
 var errBadRequest = errors.New("this node does not understand the request")
@@ -173,6 +176,25 @@ func (s *service) refresh() {
 	if len(events) > 0 {
 		s.process.publish(events)
 	}
+}
+
+// askListened reports whether any node has subscribers to +switch-master at this moment. The last
+// status of the other nodes is seconds old (see node/forward/changeover.go).
+func (s *service) askListened(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, listenedTimeout)
+	defer cancel()
+	s.mu.Lock()
+	ids := slices.Collect(maps.Keys(s.peers))
+	s.mu.Unlock()
+	var wg sync.WaitGroup
+	for _, id := range ids {
+		wg.Go(func() { s.ping(ctx, id) })
+	}
+	wg.Wait()
+	listened := s.process.identity().Listened
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return listened || s.listenedLocked()
 }
 
 // listenedLocked reports whether clients may learn of a failover from another node. That node

@@ -2,6 +2,7 @@ package plain
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -15,22 +16,20 @@ import (
 
 // TestPlannedFailoverWritesOnce checks that a planned failover duplicates no write. The clients
 // disconnect when a Sentinel announces a new primary, and resend their unanswered commands to it.
+// They have subscribed only just before, and not at the primary.
 func TestPlannedFailoverWritesOnce(t *testing.T) {
 	t.Parallel()
 	simulation.Run(t, func(t *testing.T) {
 		c := startAsSentinels(t)
 		var master atomic.Int64
 		master.Store(int64(masterAt(t, c, 0)))
-		ear, err := wire.Dial(context.Background(), c.PagesAddr(0), e2e.Timeout)
-		e2e.Must(t, err)
-		defer ear.Close()
-		e2e.Must(t, e2e.ErrorOf(ear.Do("PSUBSCRIBE", "*")))
 
 		const writers = 6
 		var (
 			mu   sync.Mutex
 			open = map[*wire.Conn]bool{}
 			done atomic.Bool
+			idle atomic.Bool
 			wg   sync.WaitGroup
 			sent [writers]int
 		)
@@ -51,6 +50,9 @@ func TestPlannedFailoverWritesOnce(t *testing.T) {
 					mu.Unlock()
 					for !done.Load() && write(conn, list, sent[i]) {
 						sent[i]++
+						if idle.Load() {
+							time.Sleep(100 * time.Millisecond)
+						}
 					}
 					mu.Lock()
 					delete(open, conn)
@@ -59,19 +61,34 @@ func TestPlannedFailoverWritesOnce(t *testing.T) {
 				}
 			})
 		}
-		for range 3 {
-			time.Sleep(time.Second) // Let writes run until all nodes know about the subscriber.
+		for round := range 4 {
+			idle.Store(true)
+			time.Sleep(6 * time.Second) // Until all nodes know that nobody subscribes.
+			idle.Store(false)
+			time.Sleep(100 * time.Millisecond)
 			old := int(master.Load())
-			if r := e2e.Reply(t, c.Addr((old+1)%3), "SENTINEL", "FAILOVER", "mymaster"); string(r.Raw) != "+OK\r\n" {
-				t.Fatalf("FAILOVER: %q", r.Raw)
-			}
+			other := (old + 1) % 3
+			ear, err := wire.Dial(context.Background(), c.PagesAddr(other), e2e.Timeout)
+			e2e.Must(t, err)
+			e2e.Must(t, e2e.ErrorOf(ear.Do("PSUBSCRIBE", "*")))
+			changed := make(chan error, 1)
+			go func() { // Its result is read below.
+				if round%2 == 0 {
+					changed <- e2e.ErrorOf(e2e.Ask(c.Addr(other), "SENTINEL", "FAILOVER", "mymaster"))
+				} else {
+					changed <- errors.Join(c.Terminate(old), c.Restart(old))
+				}
+			}()
 			event(t, ear, "+switch-master", "mymaster ")
-			master.Store(int64(masterAt(t, c, 0)))
+			ear.Close()
+			master.Store(int64(masterAt(t, c, other)))
 			mu.Lock()
 			for conn := range open {
 				conn.Close()
 			}
 			mu.Unlock()
+			e2e.Must(t, <-changed)
+			e2e.Must(t, c.WaitReady(t.Context()))
 		}
 		done.Store(true)
 		wg.Wait()
