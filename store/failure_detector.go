@@ -172,7 +172,9 @@ func (d *failureDetector) check(passed, limit time.Duration) {
 		if leader != "" && r.raft.State() == raft.Candidate {
 			r.forgetLeader(d.own, d.term) // While it knows a leader, it refuses to vote.
 		}
-		r.timers.adapt(d.term)
+		if r.timers.adapt(d.term) {
+			r.timers.lib.WakeFollower() // The running election gets the new timeout.
+		}
 	case leader == "":
 		d.quiet += passed
 		if d.campaignAfter == 0 {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -64,6 +65,51 @@ func TestCampaignAfterRestart(t *testing.T) {
 			start()
 			if time.Sleep(time.Second); (first.Serving() != 0) != c.elects || !c.elects && first.Status().Term != c.term {
 				t.Errorf("%+v: it is in term %d, and serves in term %d", c, first.Status().Term, first.Serving())
+			}
+		})
+	}
+}
+
+// slowStable is a stable store whose writes take a fixed time.
+type slowStable struct {
+	raft.StableStore
+	write time.Duration
+}
+
+func (s slowStable) Set(key, value []byte) error {
+	time.Sleep(s.write)
+	return s.StableStore.Set(key, value)
+}
+
+// TestElectionOnSlowDisks restarts a group whose elections take longer than the usual timeout.
+func TestElectionOnSlowDisks(t *testing.T) {
+	for _, write := range []time.Duration{200 * time.Millisecond, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			names := []string{"a", "b", "c"}
+			links := map[string]*raft.InmemTransport{}
+			for _, name := range names {
+				_, links[name] = raft.NewInmemTransportWithTimeout(raft.ServerAddress("host-"+name), time.Minute)
+			}
+			var replicas []*Replica
+			for _, name := range names {
+				_, self := raft.NewInmemTransportWithTimeout("", time.Minute)
+				self.Connect(links[name].LocalAddr(), links[name])
+				for _, other := range links {
+					links[name].Connect(other.LocalAddr(), other)
+				}
+				replicas = append(replicas, openReplica(t, name, owned{lonely{links[name]}, self}, func(o *ReplicaOptions) {
+					o.Timeout, o.Silence = 300*time.Millisecond, func() time.Duration { return time.Minute }
+					config := raft.DefaultConfig()
+					config.LocalID, config.Logger = raft.ServerID(o.NodeID), hclog.NewNullLogger()
+					must(t, raft.BootstrapCluster(config, o.Files.Log, o.Files.Stable, o.Files.Snapshots, o.Transport, voters("a b c")))
+					must(t, o.Files.Stable.SetUint64([]byte("CurrentTerm"), 7))
+					o.Files.Stable = slowStable{o.Files.Stable, write}
+				}))
+			}
+			for began := time.Now(); !slices.ContainsFunc(replicas, func(r *Replica) bool { return r.Serving() != 0 }); time.Sleep(write) {
+				if time.Since(began) > 100*write {
+					t.Fatalf("with writes of %v, there is no leader in term %d", write, replicas[0].Status().Term)
+				}
 			}
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"runtime/pprof"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 
 // TestActivityWhileQuiescing records activity just before quiesce installs the slow timeouts.
 func TestActivityWhileQuiescing(t *testing.T) {
-	timers := newRaftTimers(stoppedRaft(t), "a", time.Second, nil)
+	timers := newRaftTimers(stoppedRaft(t), "a", time.Second, new(atomic.Int64), nil)
 	timers.follow("a")
 	timers.mu.Lock()
 	var wg sync.WaitGroup

@@ -22,7 +22,12 @@ import (
 
 // If processors are so busy that votes arrive after the next election has begun, no election
 // succeeds. The timeout therefore doubles with each lost election. It does not grow while a
-// majority is unreachable, because the pre-vote then prevents elections.
+// majority is unreachable, because the pre-vote then prevents elections. On a slow disk, it also covers
+// the writes of an election, so that the first one succeeds.
+
+// electionWrites is how many writes an election needs in a row: the candidate's term and vote, and then
+// those of a voter.
+const electionWrites = 4
 
 // maxDoublings limits the doublings, to 4.8 s with the default timeout.
 const maxDoublings = 4
@@ -37,6 +42,8 @@ type raftTimers struct {
 	election time.Duration
 	commit   time.Duration // delay until members learn the commit index without a new entry
 	calm     calm          // see quiescence.go
+	first    uint64        // the term in which the replica was opened
+	write    *atomic.Int64 // duration of the last write of a term since a leader was known
 
 	led    atomic.Uint64 // last term in which a leader was known
 	leader atomic.Bool   // a leader is known
@@ -48,9 +55,9 @@ type raftTimers struct {
 	onLeader func() // see ReplicaOptions.OnLeaderKnown
 }
 
-func newRaftTimers(r *raft.Raft, self raft.ServerID, election time.Duration, onLeader func()) *raftTimers {
+func newRaftTimers(r *raft.Raft, self raft.ServerID, election time.Duration, write *atomic.Int64, onLeader func()) *raftTimers {
 	t := &raftTimers{self: self, election: election, onLeader: onLeader, wake: make(chan struct{}, 1), lib: raftaccess.FieldsOf(r)}
-	t.commit = t.lib.Config().CommitTimeout
+	t.commit, t.first, t.write = t.lib.Config().CommitTimeout, r.CurrentTerm(), write
 	return t
 }
 
@@ -72,6 +79,7 @@ func (t *raftTimers) observe(o *raft.Observation) bool {
 		}
 		if t.leader.Store(e.LeaderID != ""); e.LeaderID != "" {
 			t.led.Store(o.Raft.CurrentTerm())
+			t.write.Store(0)
 		}
 		t.follow(e.LeaderID)
 		t.noteLost()
@@ -92,22 +100,20 @@ func (t *raftTimers) noteLost() {
 
 // pace returns how long an election may take in a term.
 func (t *raftTimers) pace(term uint64) time.Duration {
-	led := t.led.Load()
-	if led == 0 || term < led+2 { // the first election since there was a leader
-		return t.election
-	}
-	return t.election << min(term-led-1, maxDoublings)
+	lost := term - min(term, max(t.led.Load(), t.first)+1)
+	return max(t.election, min(electionWrites*time.Duration(t.write.Load()), t.election<<maxDoublings)) << min(lost, maxDoublings)
 }
 
 // adapt sets the timeouts to the term's pace while no leader is known. The failure detector calls
-// it before and during elections.
-func (t *raftTimers) adapt(term uint64) {
+// it before and during elections. It reports whether the timeouts have changed.
+func (t *raftTimers) adapt(term uint64) (changed bool) {
 	pace := t.pace(term)
 	t.change(func(c *raft.Config) {
-		if !t.leader.Load() && c.ElectionTimeout != pace {
+		if changed = !t.leader.Load() && c.ElectionTimeout != pace; changed {
 			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = pace, pace, pace
 		}
 	})
+	return changed
 }
 
 // follow sets the timeouts for the given leader, or for none if it is "". A leader keeps the short

@@ -197,16 +197,17 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	var err error
 	out := overlapTransport{retryingTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}, r.logs}
 	r.votes = out
+	votes := &voteStore{StableStore: stable}
 	r.raftStopped = make(chan struct{})
 	incoming := &receiver{r: r, checked: make(chan raft.RPC), stop: r.raftStopped}
 	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, backlogLog{endTrackingLog{r.logs, r}},
-		boundVotes{recoveringVotes{&voteStore{StableStore: stable}, r}, r}, o.Files.Snapshots,
+		boundVotes{recoveringVotes{votes, r}, r}, o.Files.Snapshots,
 		receivingTransport{pipeliningTransport{out, r}, incoming.checked})
 	if err != nil {
 		return nil, fmt.Errorf("start raft of group %d: %w", o.Group, err)
 	}
 	r.raft.RegisterObserver(raft.NewObserver(nil, false, quiet.observe))
-	r.timers = newRaftTimers(r.raft, r.id, o.Timeout, o.OnLeaderKnown)
+	r.timers = newRaftTimers(r.raft, r.id, o.Timeout, &votes.took, o.OnLeaderKnown)
 	own, ok := o.Transport.(ownTransport)
 	if ok { // without it the library's own timers decide
 		r.raft.RegisterObserver(raft.NewObserver(nil, false, r.timers.observe))

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -131,6 +133,8 @@ type voteStore struct {
 	term    uint64
 	last    vote
 	pending uint64
+
+	took atomic.Int64 // how long the last write of a term took; see raftTimers.write
 }
 
 // unknownCandidate is the candidate of a vote that isn't known. No node has this address.
@@ -180,9 +184,11 @@ func (s *voteStore) SetUint64(key []byte, n uint64) error {
 			return fmt.Errorf("term would go back from %d to %d", s.term, n)
 		}
 		fault.Point("term: before it is written")
+		began := time.Now()
 		if err := writeTerm(s.StableStore, n); err != nil {
 			return err
 		}
+		s.took.Store(int64(time.Since(began)))
 		fault.Point("term: after it is written")
 		s.term = n
 		return nil
