@@ -207,6 +207,7 @@ func (rp *Replication) shardReplicas() (at int64, all []transport.Replica) {
 // upstream is what a replica has last heard of its primary's offsets.
 type upstream struct {
 	known atomic.Bool // see MasterKnown
+	empty atomic.Bool // the server began to follow without data of its own; see unjoined
 
 	mu    sync.Mutex
 	at    transport.Offset // guarded by mu
@@ -278,6 +279,9 @@ func (rp *Replication) Role() transport.Role {
 	}
 	if at := rp.following(); at != nil {
 		st := transport.IsReplica | transport.RefusesWrites
+		if rp.unjoined(at) {
+			return st | transport.MasterDown | transport.Unjoined
+		}
 		if !rp.a.Config.Current().ReplicaServeStale && rp.a.Follower != nil && rp.a.Follower.Status().State != follow.Connected {
 			st |= transport.MasterDown
 		}

@@ -196,6 +196,9 @@ func (rp *Replication) followServer(host string, port int) error {
 	if err != nil {
 		return err
 	}
+	if rp.following() == nil {
+		rp.a.upstream.empty.Store(false) // It has been in use since.
+	}
 	if err := rp.a.Follower.Probe(host, port, rp.a.RunID); follow.MayPass(err) {
 		rp.a.Warn("the primary refuses this server; retrying until it accepts", "server", host, "port", port, "reason", err)
 	} else if err != nil {

@@ -20,7 +20,20 @@ import (
 
 // Decides reports whether this server must still determine, with Decide, if it is a replica.
 func (rp *Replication) Decides() bool {
-	return !rp.a.Node.Router.Cluster() && !rp.a.Node.Router.Clustered() && rp.following() == nil && (rp.a.Config.Current().ReplicaOf != "" || rp.mayBeLostMember())
+	if rp.a.Node.Router.Cluster() || rp.a.Node.Router.Clustered() {
+		return false
+	}
+	if at := rp.following(); at != nil {
+		return at.ID == ""
+	}
+	return rp.a.Config.Current().ReplicaOf != "" || rp.mayBeLostMember()
+}
+
+// unjoined reports whether this server may be a member that has lost its disk and has yet to rejoin.
+// It must not answer from its empty data set. That includes the time in which its primary cannot be
+// reached, and so might be any kind of server.
+func (rp *Replication) unjoined(at *fsm.Following) bool {
+	return at.ID == "" && rp.a.upstream.empty.Load() && rp.a.Follower != nil && !rp.a.Follower.Status().Foreign
 }
 
 // mayBeLostMember reports whether this is an unused server that other machines can reach.
@@ -36,10 +49,10 @@ func (rp *Replication) Decide(ctx context.Context, until time.Time) {
 	for rp.mayBeLostMember() && rp.following() == nil && time.Now().Before(until) && ctx.Err() == nil {
 		time.Sleep(10 * time.Millisecond)
 	}
-	if rp.following() == nil {
-		if err := rp.a.Node.Replacement.NoteServed(); err != nil {
-			rp.a.Warn("this server will still count as new at its next start", "error", err)
-		}
+	if rp.following() != nil {
+		rp.a.upstream.empty.Store(!rp.a.Node.Router.Clustered() && rp.empty())
+	} else if err := rp.a.Node.Replacement.NoteServed(); err != nil {
+		rp.a.Warn("this server will still count as new at its next start", "error", err)
 	}
 }
 
@@ -82,6 +95,7 @@ func (rp *Replication) Missed(clients *transport.Server, host string, port int) 
 			return errors.New(node.OwnData)
 		}
 		rp.a.Warn("another server is missing a member at this address: this new server becomes its replica", "server", net.JoinHostPort(host, strconv.Itoa(port)))
+		rp.a.upstream.empty.Store(true)
 		return rp.follow(step)
 	})
 }

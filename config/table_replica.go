@@ -14,7 +14,9 @@ var replicaTable = []directive{
 		value: boolean(func(s *Settings) *bool { return &s.ReplicaServeStale }),
 		doc: "Whether a replica in plain mode that has lost its primary serves reads from its local " +
 			"data, which may " +
-			"lack the latest writes. With `no`, it replies `MASTERDOWN`.",
+			"lack the latest writes. With `no`, it replies `MASTERDOWN`. A replica that has started " +
+			"without data replies `LOADING` regardless, until it has joined its primary or has found that " +
+			"the primary is not Quorate.",
 		differs: "A client waits up to one second before the primary is considered down. With `no`, " +
 			"scripts also get `MASTERDOWN`, even if they have the `allow-stale` flag."},
 	{name: "replica-priority", aliases: []string{"slave-priority"}, def: "100",

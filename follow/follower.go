@@ -215,6 +215,7 @@ func (f *Follower) follow(ctx context.Context, g *store.Group, at *fsm.Following
 		if err := f.o.Join(ctx, address(at)); !errors.Is(err, ErrNotOurs) {
 			return cmp.Or(err, errEnded)
 		}
+		f.update(func(s *Status) { s.Foreign = true })
 	}
 	if at.ID == "" {
 		// A source from the configuration file has not been probed by REPLICAOF.

@@ -28,6 +28,8 @@ type Status struct {
 	Error  string    // the last connection, commit or command failure; cleared on reconnection
 	Links  int64     // number of failed connections
 
+	Foreign bool // the source has answered, and can only be replicated with the Redis protocol
+
 	Total, Read int64 // bytes of the RDB file; Total is -1 if the source does not announce it
 	Keys        int64 // keys in the RDB file, once it has been checked
 	ReadOffset  int64 // the stream offset received so far

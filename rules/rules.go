@@ -425,6 +425,9 @@ const (
 	// Tickets lets a node find the outcome of a write in its log after a failover. Entries name their
 	// term, and mark the batches that other nodes have forwarded.
 	Tickets Level = 9
+
+	// RetiresReplaced lists a member as removed when a new node takes its address.
+	RetiresReplaced Level = 9
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

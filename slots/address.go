@@ -118,6 +118,9 @@ func (m *Map) enter(n *Node, brings []Range, level rules.Level) (*Map, error) {
 		if level.Has(rules.InheritedRoles) {
 			next.inheritRoles(place, &joined, brings != nil)
 		}
+		if level.Has(rules.RetiresReplaced) {
+			next.retire(place.ID)
+		}
 	}
 	if brings != nil {
 		if err := next.give(n.ID, brings); err != nil {

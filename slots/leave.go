@@ -281,20 +281,26 @@ func (m *Map) remove(id string) (*Map, error) {
 		return next, nil
 	}
 	next.Epoch++
-	delete(next.Nodes, id)
-	for _, g := range next.Groups {
+	next.retire(id)
+	return next, nil
+}
+
+// retire deletes a node, and leaves the record from which it learns that if it returns. It changes m,
+// which must not be published yet.
+func (m *Map) retire(id string) {
+	delete(m.Nodes, id)
+	for _, g := range m.Groups {
 		if g.Leader == id {
 			g.Leader = ""
 		}
 	}
-	for _, other := range next.Nodes {
+	for _, other := range m.Nodes {
 		if other.Successor == id {
 			other.Successor = ""
 		}
 	}
-	if next.Gone = append(next.Gone, id); len(next.Gone) > rememberedGone {
-		next.forgetRemoved(next.Gone[0])
-		next.Gone = next.Gone[1:]
+	if m.Gone = append(m.Gone, id); len(m.Gone) > rememberedGone {
+		m.forgetRemoved(m.Gone[0])
+		m.Gone = m.Gone[1:]
 	}
-	return next, nil
 }

@@ -149,6 +149,9 @@ func (s *Session) checkState(node *Node, args [][]byte, at *slotLocation, busy s
 	case s.out.Proto == 2 && s.subs.any() && !allowedSubscribed(spec):
 		return errSubscribed(spec)
 	case s.refusesStale(node):
+		if s.role.Has(Unjoined) {
+			return errLoading
+		}
 		return errMasterIsDown
 	case s.refusesLoading(node):
 		return errLoading

@@ -22,6 +22,7 @@ const (
 	Cut        // the primary is unreachable, and reads use local data
 	MasterDown // the primary is unreachable, and reads are refused
 	Demoted    // recently the primary; clients must find the new one (see Retire)
+	Unjoined   // with MasterDown: the server is empty, and has yet to receive its primary's data
 )
 
 // Has reports whether one of the flags is set.
@@ -60,7 +61,7 @@ func (s *Session) masterElsewhere(node *Node, args [][]byte) string {
 
 // refusesStale reports whether a command is refused because the master is down.
 func (s *Session) refusesStale(node *Node) bool {
-	if !s.role.Has(MasterDown) {
+	if !s.role.Has(MasterDown) || s.role.Has(Unjoined) && node.Spec.Name == "PING" {
 		return false
 	}
 	if isExec(node.Spec) {

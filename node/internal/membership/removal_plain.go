@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/placement"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
@@ -24,7 +25,8 @@ import (
 //
 // A node that was removed while it was down learns that from its peers and rejoins as a new node,
 // which discards its data. That is safe: its peers hold every acknowledged write, because a
-// majority of its own configuration removed its vote.
+// majority of its own configuration removed its vote. A node that another has replaced at its address
+// may still have votes. It is not told while a shard lacks a majority, whose recovery may need its data.
 
 var (
 	// ErrNodeThere means that a node cannot be removed because it is reachable.
@@ -102,12 +104,16 @@ func (rm *Removal) othersKnown() map[string]string {
 
 // serveRemoved implements core.SvcRemoved. Removal is permanent, so a positive answer is correct
 // even from a stale map.
-func (rm *Removal) serveRemoved(_ context.Context, _ string, req []byte) ([]byte, error) {
+func (rm *Removal) serveRemoved(ctx context.Context, from string, req []byte) ([]byte, error) {
 	var id string
 	if err := json.Unmarshal(req, &id); err != nil {
 		return nil, err
 	}
-	return json.Marshal(slices.Contains(rm.n.Map().Gone, id))
+	gone := slices.Contains(rm.n.Map().Gone, id)
+	if gone && from == id { // It will discard its data.
+		gone = !slices.ContainsFunc(rm.status.State(ctx).Groups, func(g placement.GroupState) bool { return g.NoMajorityMs != 0 })
+	}
+	return json.Marshal(gone)
 }
 
 // joinAgain is the timeout for detecting a removal and rejoining.

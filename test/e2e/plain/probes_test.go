@@ -14,7 +14,7 @@ import (
 func TestProbesWithoutUpstream(t *testing.T) {
 	t.Parallel()
 	for args, health := range map[string]int{
-		"--replicaof 127.0.0.1 %d":                               http.StatusOK,
+		"--replicaof 127.0.0.1 %d":                               http.StatusServiceUnavailable,
 		"--replicaof 127.0.0.1 %d --replica-serve-stale-data no": http.StatusServiceUnavailable,
 		"--quorate-region-of 127.0.0.1:%d --quorate-region b --quorate-region-secret secret-of-the-regions": http.StatusServiceUnavailable,
 	} {
