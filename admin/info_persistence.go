@@ -78,7 +78,7 @@ func infoAppendOnly(a *Admin, f *fields, saving int, status string) {
 
 // infoLoading is what INFO says while data is loaded, with Redis's estimates.
 func infoLoading(p node.Progress, f *fields) {
-	elapsed := time.Now().Unix() - p.Since.Unix()
+	elapsed := int64(time.Since(p.Since).Seconds())
 	percent, eta, left := 0.0, int64(1), int64(1)
 	if p.Total > 0 {
 		percent, left = 100*float64(p.Done)/float64(p.Total), p.Total-p.Done

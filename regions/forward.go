@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
@@ -49,8 +50,8 @@ type forwarder struct {
 	clients    Clients
 	pending    pendingWrites
 
-	late    atomic.Int64 // when a write last failed to arrive in time, Unix ns
-	stalled atomic.Int64 // when a forwarded read last timed out, Unix ns
+	late    atomic.Int64 // when a write last failed to arrive in time, monotonic ns
+	stalled atomic.Int64 // when a forwarded read last timed out, monotonic ns
 	watched atomic.Int32 // len(held)
 	mu      sync.Mutex
 	held    map[*fsm.Watch]heldWatch
@@ -261,11 +262,11 @@ func (t *forwarder) awaitOrDefer(m marks, u *fsm.Unit) {
 	if m.empty() {
 		return
 	}
-	if time.Since(time.Unix(0, t.late.Load())) > lateFor {
+	if monotonic.Since(t.late.Load()) > lateFor {
 		if t.awaitUntil(&m, time.Now().Add(arrivalTimeout)) {
 			return
 		}
-		t.late.Store(time.Now().UnixNano())
+		t.late.Store(monotonic.Now())
 	}
 	t.pending.add(m)
 	t.pending.addWriter(u.Client)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -81,7 +82,7 @@ func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) er
 func (t *forwarder) read(s *state, u *fsm.Unit, deadline time.Time) error {
 	switch last := len(u.Ops) - 1; {
 	case last == 0:
-	case time.Since(time.Unix(0, t.stalled.Load())) < arrivalTimeout:
+	case monotonic.Since(t.stalled.Load()) < arrivalTimeout:
 		return notRun(errPrimaryUnreachable)
 	case u.Waiter != nil: // the other replies must not wait for a blocking read
 		return u.RunFirst(last, func(part *fsm.Unit) error { return t.read(s, part, deadline) })
@@ -95,7 +96,7 @@ func (t *forwarder) read(s *state, u *fsm.Unit, deadline time.Time) error {
 		err = t.send(s, l, u)
 	}
 	if err != nil && !time.Now().Before(deadline) {
-		t.stalled.Store(time.Now().UnixNano())
+		t.stalled.Store(monotonic.Now())
 	}
 	return err
 }

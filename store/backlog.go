@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // A change capture (CHANGES CREATE) reports writes to selected keys in a stream, which may be in
@@ -32,7 +33,7 @@ type backlogThrottle struct {
 	high    map[uint64]drain // the backlogs that are high, by capture ID
 	poll    *time.Timer
 
-	lastDelay atomic.Int64              // when a request was last delayed, in Unix ns
+	lastDelay atomic.Int64              // when a request was last delayed, in monotonic ns
 	deadline  atomic.Pointer[time.Time] // if set, no request is delayed after it
 }
 
@@ -46,7 +47,7 @@ const gateGrace = time.Second
 func (t *backlogThrottle) hurry() (extra time.Duration, done func()) {
 	deadline := time.Now().Add(gateGrace)
 	t.deadline.Store(&deadline)
-	if time.Since(time.Unix(0, t.lastDelay.Load())) < gateGrace {
+	if monotonic.Since(t.lastDelay.Load()) < gateGrace {
 		extra = gateGrace + gateGrace/2
 	}
 	return extra, func() { t.deadline.CompareAndSwap(&deadline, nil) }
@@ -135,7 +136,7 @@ func (g *Group) runnable(reqs []*request) []*request {
 	}
 	g.View(func(m *fsm.Machine) { reqs = t.filter(reqs, m.Captures().Backlogs(), g.flight.captured.Load()) })
 	if len(t.delayed) > 0 {
-		t.lastDelay.Store(time.Now().UnixNano())
+		t.lastDelay.Store(monotonic.Now())
 		t.poll = time.AfterFunc(backlogPoll, g.Participant.lookAgain)
 	}
 	return reqs

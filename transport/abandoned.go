@@ -2,6 +2,8 @@ package transport
 
 import (
 	"time"
+
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // Commands that have arrived normally run even if their client has disconnected, as in Redis: some
@@ -20,7 +22,7 @@ const abandonedAfter = 250 * time.Millisecond
 // disconnected. If so, it ends the session. It is safe for concurrent use while a shard holds the
 // batch.
 func (s *Session) abandoned() bool {
-	if time.Now().UnixNano()-s.sentUnit.Load() < int64(abandonedAfter) || !s.left() {
+	if monotonic.Since(s.sentUnit.Load()) < abandonedAfter || !s.left() {
 		return false
 	}
 	s.killed.Store(true)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/internal/pin"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/store"
@@ -146,7 +147,7 @@ func (s *Session) runUnit() {
 	s.out.large.claimRoom(b, &s.out.Writer)
 	start := time.Now()
 	s.used = start
-	s.sentUnit.Store(start.UnixNano())
+	s.sentUnit.Store(monotonic.Of(start))
 	s.publish(false)
 	var err error
 	muted := s.out.Discard

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // This file keeps many clients with large requests or replies from exhausting a node's memory. A
@@ -34,7 +35,7 @@ type share struct {
 	budget.Share
 	stopping func() bool
 
-	// slow is the time, in Unix ns, since which the client has transferred less than leastMove. It
+	// slow is the time, in monotonic ns, since which the client has transferred less than leastMove. It
 	// is 0 while the session is not waiting for the client.
 	slow  atomic.Int64
 	moved int64 // bytes transferred since slow
@@ -53,14 +54,14 @@ func (s *share) take(n int64, patient bool) bool {
 // safe for concurrent use.
 func (s *share) stuck(now time.Time) bool {
 	since := s.slow.Load()
-	return since != 0 && now.Sub(time.Unix(0, since)) >= contendedTimeout && s.Delays()
+	return since != 0 && now.Sub(monotonic.Time(since)) >= contendedTimeout && s.Delays()
 }
 
 // await records that the session waits for its client to send or to read.
 func (s *share) await() {
 	if s.slow.Load() == 0 {
 		s.moved = 0
-		s.slow.Store(time.Now().UnixNano())
+		s.slow.Store(monotonic.Now())
 	}
 }
 
@@ -68,7 +69,7 @@ func (s *share) await() {
 func (s *share) progress(n int) {
 	if s.moved += int64(n); s.moved >= leastMove {
 		s.moved = 0
-		s.slow.Store(time.Now().UnixNano())
+		s.slow.Store(monotonic.Now())
 	}
 }
 

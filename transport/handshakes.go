@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/certs"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/internal/nonblock"
 )
 
@@ -76,7 +77,7 @@ type queuedHandshake struct {
 type tlsHandshake struct {
 	session       *Session
 	cpu           *cpuLimiter
-	since         atomic.Int64       // start of the wait for input in Unix ns, 0 or handshakeEvicted
+	since         atomic.Int64       // start of the wait for input in monotonic ns, 0 or handshakeEvicted
 	longest       time.Duration      // longest wait for input
 	bytes         int                // received so far
 	alert         certs.AlertScanner // finds TLS alerts from the client
@@ -110,10 +111,10 @@ func (g *tlsHandshake) readSince(began time.Time, w *wire, b []byte) (int, error
 	if g.session.srv.closing.Load() || g.session.retired.Load() {
 		return 0, net.ErrClosed
 	}
-	g.since.Store(began.UnixNano())
+	g.since.Store(monotonic.Of(began))
 	g.cpu.release()
 	err := nonblock.Await(w.Conn)
-	if !g.since.CompareAndSwap(began.UnixNano(), 0) {
+	if !g.since.CompareAndSwap(monotonic.Of(began), 0) {
 		err = net.ErrClosed
 	}
 	g.longest = max(g.longest, time.Since(began))
@@ -200,7 +201,7 @@ func (h *handshakes) evictStalledLocked() {
 		for e := h.active.Front(); e != nil && h.active.Len()+h.waiting.Len() > h.limit; {
 			g, next := e.Value.(*tlsHandshake), e.Next()
 			since := g.since.Load()
-			if since > 0 && g.helloAnswered.Load() == helloAnswered && now.UnixNano()-since > int64(timeout) &&
+			if since > 0 && g.helloAnswered.Load() == helloAnswered && monotonic.Of(now)-since > int64(timeout) &&
 				!nonblock.Arrived(socketOf(g.session.conn)) && g.since.CompareAndSwap(since, handshakeEvicted) {
 				h.active.Remove(e)
 				g.session.kill()

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
-	"time"
 
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // Chunks start small, because most blocked clients send nothing.
@@ -25,7 +25,7 @@ type inputQueue struct {
 	size   int // The bytes that have not been consumed.
 
 	held  atomic.Int64  // The capacity of all chunks.
-	grown atomic.Int64  // When the last chunk was added, in Unix ns.
+	grown atomic.Int64  // When the last chunk was added, in monotonic ns.
 	total *atomic.Int64 // The sum of held over all sessions.
 }
 
@@ -41,7 +41,7 @@ func (q *inputQueue) grow(limit int64) {
 	q.chunks = append(q.chunks, make([]byte, 0, n))
 	q.held.Add(n)
 	q.total.Add(n)
-	q.grown.Store(time.Now().UnixNano())
+	q.grown.Store(monotonic.Now())
 }
 
 // receive waits for input and appends it. The queue must not be full.

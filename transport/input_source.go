@@ -12,7 +12,7 @@ type inputSource struct {
 	limit      func() int64  // Of this client's unprocessed input.
 	totalLimit *atomic.Int64 // Of the buffers of all clients, or 0.
 	queueGrown func()        // Enforces the budget for the queues of all clients.
-	lastWrite  *atomic.Int64 // When the output last made progress, in Unix ns.
+	lastWrite  *atomic.Int64 // When the output last made progress, in monotonic ns.
 }
 
 // receive adds input to the buffer. Without wait, it takes only the bytes that have arrived.

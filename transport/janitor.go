@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/internal/ticks"
 )
 
@@ -60,10 +61,10 @@ func (s *Server) tidy(now time.Time) {
 			c.evict(overOutput, "other clients are waiting for the memory used by its unread replies")
 		}
 		if since := c.out.queue.writing.Load(); since != 0 {
-			if now.Sub(time.Unix(0, since)) >= readAheadDelay {
+			if now.Sub(monotonic.Time(since)) >= readAheadDelay {
 				c.in.startReadAhead()
 			}
-			if still := now.Sub(time.Unix(0, max(since, c.in.queue.grown.Load()))); stall > 0 && still >= stall {
+			if still := now.Sub(monotonic.Time(max(since, c.in.queue.grown.Load()))); stall > 0 && still >= stall {
 				c.evict(overOutput, "client is not reading its replies")
 			} else {
 				unread = append(unread, c)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/internal/nonblock"
 	"github.com/quorate/quorate/resp"
 )
@@ -64,7 +65,7 @@ type outputQueue struct {
 
 	unsent  atomic.Int64 // All bytes, including those of the current write.
 	pending atomic.Int64 // The bytes of the current write.
-	writing atomic.Int64 // When the current write began, in Unix ns, or 0.
+	writing atomic.Int64 // When the current write began, in monotonic ns, or 0.
 	sent    atomic.Int64 // Bytes since the session began.
 
 	mu         sync.Mutex
@@ -305,7 +306,7 @@ func (q *outputQueue) transmit(n int64, join bool) (err error) {
 	q.mu.Unlock()
 	defer q.mu.Lock()
 	q.pending.Store(n)
-	q.writing.Store(time.Now().UnixNano())
+	q.writing.Store(monotonic.Now())
 	// Count first. A client that has its reply may reset or read the statistics on another connection.
 	c.counts.output.Add(n)
 	c.counts.writes.Add(1)

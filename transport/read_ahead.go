@@ -5,6 +5,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // Many clients send a whole pipeline before they read a reply. If a session stopped reading while
@@ -77,14 +79,14 @@ func (in *input) stopReadAhead() {
 
 // runReadAhead queues input until stopReadAhead is called.
 func (in *input) runReadAhead() {
-	began := time.Now().UnixNano()
+	began := monotonic.Now()
 	for {
 		// Clear the deadline before the check, so that a later interruption is not lost.
 		in.client.conn.SetReadDeadline(time.Time{})
 		if in.ahead.state.Load() != readAheadRunning {
 			break
 		}
-		stalled := time.Duration(time.Now().UnixNano() - max(began, in.lastWrite.Load()))
+		stalled := monotonic.Since(max(began, in.lastWrite.Load()))
 		if in.queue.held.Load() >= int64(1+stalled/readAheadDelay)*readAheadStep {
 			select {
 			case <-in.ahead.ended:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // Replies stay in memory until their clients read them, so many slow clients could exhaust it.
@@ -87,7 +88,7 @@ func (s *Server) relieveReplies(now time.Time, writing []*Session) {
 	stalled := slices.DeleteFunc(writing, func(c *Session) bool {
 		since := c.out.queue.writing.Load()
 		moved := max(since, c.in.queue.grown.Load())
-		return since == 0 || now.Sub(time.Unix(0, moved)) < janitorEvery
+		return since == 0 || now.Sub(monotonic.Time(moved)) < janitorEvery
 	})
 	held := func(c *Session) int64 {
 		return max(c.out.buffer.meter.Held(), min(c.out.queue.unsent.Load(), int64(keepOutput())))

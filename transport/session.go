@@ -79,7 +79,7 @@ type Session struct {
 	retired    atomic.Bool              // close after the running command; see Retire
 	tracks     atomic.Bool              // CLIENT TRACKING is on
 	regionLink atomic.Bool              // it has authenticated as a guest
-	sentUnit   atomic.Int64             // when the last batch was sent, in Unix ns
+	sentUnit   atomic.Int64             // when the last batch was sent, in monotonic ns
 	blocked    atomic.Pointer[blockage] // what the session is waiting for
 
 	mu      sync.Mutex

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/certs"
 	"github.com/quorate/quorate/certs/certtest"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/poll"
 )
@@ -181,7 +182,7 @@ func TestTLSKillWhileWriting(t *testing.T) {
 	waitFor(t, "a write that waits", func() bool {
 		all := s.sessions.all()
 		since := all[0].out.queue.writing.Load()
-		return since != 0 && time.Since(time.Unix(0, since)) > 50*time.Millisecond
+		return since != 0 && monotonic.Since(since) > 50*time.Millisecond
 	})
 	start := time.Now()
 	s.sessions.all()[0].kill()

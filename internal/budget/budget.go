@@ -27,7 +27,7 @@ type Budget struct {
 	follow    func() int64 // See Following.
 	allocated atomic.Int64 // The full size of its meters' results, which may exceed their shares.
 	scarce    atomic.Bool  // The process is nearly out of memory.
-	checked   atomic.Int64 // When a refusal last updated scarce, in Unix ns.
+	checked   atomic.Int64 // When a refusal last updated scarce, in monotonic ns.
 
 	mu      sync.Mutex
 	used    int64

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // This file sets the hard limits on the memory of results, such as replies that have not been sent
@@ -31,7 +32,7 @@ func (b *Budget) affords(size, more int64) bool {
 		return true
 	}
 	if b.scarce.Load() {
-		last, now := b.checked.Load(), time.Now().UnixNano()
+		last, now := b.checked.Load(), monotonic.Now()
 		if now-last > int64(recheckAfter) && b.checked.CompareAndSwap(last, now) {
 			b.checkMemory(0)
 		}

@@ -67,7 +67,7 @@ type Cluster struct {
 
 	stored atomic.Pointer[state.State] // as stored in the system database
 	view   atomic.Pointer[state.State] // stored, with the current addresses
-	read   atomic.Int64                // Unix time in ms of the last successful load
+	read   atomic.Pointer[time.Time]   // time of the last successful load
 	newest freshness
 	recent atomic.Pointer[[]system.Event] // see CacheEvents
 
@@ -100,8 +100,8 @@ func (c *Cluster) Moved() map[int]string { return c.Addresses.Moved(c.Stored()) 
 // AsOf returns when the state was last loaded from the system database, or the zero time if it has
 // only been read from the file.
 func (c *Cluster) AsOf() time.Time {
-	if at := c.read.Load(); at != 0 {
-		return time.UnixMilli(at)
+	if at := c.read.Load(); at != nil {
+		return *at
 	}
 	return time.Time{}
 }

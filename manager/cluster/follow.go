@@ -63,7 +63,7 @@ func (c *Cluster) Refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.read.Store(time.Now().UnixMilli())
+	c.read.Store(new(time.Now()))
 	c.accept(s)
 	c.newest.unknown.Store(false)
 	return nil

@@ -14,7 +14,7 @@ const freshenTimeout = 500 * time.Millisecond
 // because it has just started or was partitioned. If the system database does not respond within
 // freshenTimeout, the last known state stays in use.
 func (c *Cluster) Freshen(ctx context.Context) {
-	fresh := func() bool { return c.read.Load() != 0 && !c.newest.unknown.Load() }
+	fresh := func() bool { return c.read.Load() != nil && !c.newest.unknown.Load() }
 	if fresh() {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/trust"
 )
@@ -135,7 +136,7 @@ func (h *Host) FollowAuthority(s *state.State, machine int, connect func(*state.
 	if err := connect(s); err != nil {
 		return err
 	}
-	now.For = time.Now().Unix()
+	now.For = monotonic.Now()
 	h.trust.Store(&now)
 	return nil
 }
@@ -154,7 +155,7 @@ func (h *Host) Trusts() Trust {
 	if now == nil {
 		return Trust{}
 	}
-	return Trust{now.Trusted, now.Signer, time.Now().Unix() - now.For}
+	return Trust{now.Trusted, now.Signer, int64(monotonic.Since(now.For).Seconds())}
 }
 
 // Certificate returns the machine's certificate, or nil until the machine is in a cluster.

@@ -76,7 +76,7 @@ type Host struct {
 	Options
 	began time.Time
 	pair  atomic.Pointer[tls.Certificate]
-	trust atomic.Pointer[Trust] // For holds the Unix time of the change; nil outside a cluster
+	trust atomic.Pointer[Trust] // For holds the monotonic time of the change; nil outside a cluster
 	// names are the machines' names that the servers' certificate covers; nil before there is one.
 	names atomic.Pointer[[]string]
 	// certifying keeps a renewal and a change of the names from writing the files at the same time.

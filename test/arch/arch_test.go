@@ -85,7 +85,7 @@ var layers = [][]string{
 	{"agekeys", "certs", "command", "config", "metrics", "resp"},
 	{"internal/fsutil", "internal/nodeerr", "test/oracle", "test/scarce"},
 	{"glob", "internal/bytesize", "internal/descriptors", "internal/gradual", "internal/headroom", "internal/histogram", "internal/journal", "internal/keycost", "internal/murmur", "internal/nonblock", "internal/raftaccess", "internal/report", "internal/suggest", "internal/ticks", "internal/vector", "internal/wire", "rules", "test/ports"},
-	{"internal/aio", "internal/panics", "internal/pin", "internal/scratch", "internal/slab", "internal/version"},
+	{"internal/aio", "internal/monotonic", "internal/panics", "internal/pin", "internal/scratch", "internal/slab", "internal/version"},
 	{"internal/knob", "internal/simulated"},
 	{"test/flaky", "test/poll", "test/seeds"},
 	{"internal/retry"},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -27,7 +28,7 @@ type room struct {
 	// By node, from the control leader. Copy on write.
 	others atomic.Pointer[map[string]store.Shortage]
 
-	since atomic.Int64 // When the local disk filled up, in Unix milliseconds.
+	since atomic.Int64 // When the local disk filled up, in monotonic ns.
 
 	enough time.Time            // When space became free again. Owned by RedundancyLoop.
 	shed   map[uint32]time.Time // Last transfer of each group. Owned by the reconcile loop.
@@ -82,7 +83,7 @@ func (h *Health) lookForRoom() store.Shortage {
 		s = store.Short
 	}
 	if before == store.Enough && s != store.Enough {
-		r.since.Store(time.Now().UnixMilli())
+		r.since.Store(monotonic.Now())
 	}
 	r.own.Store(int32(s))
 	if s != store.Enough || h.n.Disk.LogRoom() < 0 {
@@ -152,7 +153,7 @@ func majorityShortage(voters int, reached []store.Shortage) store.Shortage {
 
 // shed transfers a group's leadership to a voter with free space if the local disk is full.
 func (h *Health) shed(ctx context.Context, m *slots.Map, r *store.Replica) {
-	if !h.DiskFull(h.n.ID()) || time.Since(time.UnixMilli(h.room.since.Load())) < knownAfter || time.Since(h.room.shed[r.ID()]) < shedAgain {
+	if !h.DiskFull(h.n.ID()) || monotonic.Since(h.room.since.Load()) < knownAfter || time.Since(h.room.shed[r.ID()]) < shedAgain {
 		return
 	}
 	for _, s := range h.successors(m, r) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -31,7 +32,7 @@ const (
 // readers tracks the nodes whose clients read from replicas. The zero value is ready to use, and it
 // is safe for concurrent use.
 type readers struct {
-	reported atomic.Int64 // When this node last announced readers, in Unix nanoseconds.
+	reported atomic.Int64 // When this node last announced readers, in monotonic ns.
 	first    atomic.Int64 // When it first did so after a period without readers.
 
 	mu    sync.Mutex
@@ -44,7 +45,7 @@ type readers struct {
 // client may have made those writes, and the leader is not notifying this node yet.
 func (rd *Reads) ReadsReplica(slot int) {
 	rd.NoteReader()
-	if time.Now().UnixNano()-rd.readers.first.Load() > int64(readersNew) {
+	if monotonic.Since(rd.readers.first.Load()) > readersNew {
 		return
 	}
 	if g := rd.n.GroupOfSlot(slot); g != nil {
@@ -55,7 +56,7 @@ func (rd *Reads) ReadsReplica(slot int) {
 // NoteReader is called when a client reads from local replicas, or is about to. It asks all other
 // nodes for notifications, at most once per readersReported.
 func (rd *Reads) NoteReader() {
-	now, reported := time.Now().UnixNano(), rd.readers.reported.Load()
+	now, reported := monotonic.Now(), rd.readers.reported.Load()
 	if now-reported < int64(readersReported) || !rd.n.ClusterMode() || !rd.readers.reported.CompareAndSwap(reported, now) {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -265,7 +266,7 @@ type lostParts struct {
 	count  int
 	groups []uint32 // The most recent losses, oldest first.
 
-	withSlots atomic.Int64 // When the last group with slots was lost, in Unix ns.
+	withSlots atomic.Int64 // When the last group with slots was lost, in monotonic ns.
 }
 
 // lostRemembered is the number of losses kept. A node rarely has more during one scan.
@@ -302,11 +303,11 @@ func (rd *Reads) LostParts() int { return rd.lostParts.times() }
 func (rd *Reads) NoteLeadershipLost(group uint32) {
 	rd.lostParts.add(group)
 	if len(rd.n.Map().RangesOf(group)) > 0 {
-		rd.lostParts.withSlots.Store(time.Now().UnixNano())
+		rd.lostParts.withSlots.Store(monotonic.Now())
 	}
 }
 
-// LedSlotsUntil returns when this node last lost the leadership of a group with slots, or the start
-// of the Unix epoch if it never has. CLUSTER SETSLOT NODE is accepted for a while after that,
+// LedSlotsUntil returns when this node last lost the leadership of a group with slots, or a time
+// decades ago if it never has. CLUSTER SETSLOT NODE is accepted for a while after that,
 // because redis-cli sends it to every node that was a primary when it started.
-func (rd *Reads) LedSlotsUntil() time.Time { return time.Unix(0, rd.lostParts.withSlots.Load()) }
+func (rd *Reads) LedSlotsUntil() time.Time { return monotonic.Time(rd.lostParts.withSlots.Load()) }

@@ -17,6 +17,8 @@ import (
 	"github.com/pkg/sftp"
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
+
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // login holds the settings for connecting to an SSH server. The server's host key must be in a
@@ -119,7 +121,7 @@ type session struct {
 	lost    atomic.Bool
 }
 
-// activityConn records the time of the last read or write, in Unix nanoseconds.
+// activityConn records the time of the last read or write, in monotonic ns.
 type activityConn struct {
 	net.Conn
 	last atomic.Int64
@@ -127,13 +129,13 @@ type activityConn struct {
 
 func (m *activityConn) Read(b []byte) (int, error) {
 	n, err := m.Conn.Read(b)
-	m.last.Store(time.Now().UnixNano())
+	m.last.Store(monotonic.Now())
 	return n, err
 }
 
 func (m *activityConn) Write(b []byte) (int, error) {
 	n, err := m.Conn.Write(b)
-	m.last.Store(time.Now().UnixNano())
+	m.last.Store(monotonic.Now())
 	return n, err
 }
 
@@ -180,7 +182,7 @@ func (l *login) connect(ctx context.Context, timeout time.Duration) (*session, e
 // withWatchdog calls do, and closes the connection if it stays idle for too long or ctx ends. The
 // library's calls would otherwise block forever.
 func (s *session) withWatchdog(ctx context.Context, do func() error) error {
-	began, done, watching := time.Now().UnixNano(), make(chan struct{}), make(chan error)
+	began, done, watching := monotonic.Now(), make(chan struct{}), make(chan error)
 	// Ends when do returns, and sends its reason for closing the connection, if any.
 	go func() {
 		tick := time.NewTicker(max(s.timeout/8, time.Millisecond))
@@ -194,7 +196,7 @@ func (s *session) withWatchdog(ctx context.Context, do func() error) error {
 			case <-ctx.Done():
 				why = ctx.Err()
 			case now := <-tick.C:
-				if why != nil || time.Duration(now.UnixNano()-max(began, s.conn.last.Load())) < s.timeout {
+				if why != nil || time.Duration(monotonic.Of(now)-max(began, s.conn.last.Load())) < s.timeout {
 					continue
 				}
 				why = temporaryError{fmt.Errorf("no data was transferred for %v", s.timeout)}
