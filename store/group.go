@@ -269,6 +269,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	g.wg.Go(func() { g.leaseClock.run(g.stopped) })
 	g.wg.Go(func() { g.restorer.run(g.stopped) })
 	g.wg.Go(g.Snapshots.snapshotLoop)
+	g.wg.Go(func() { r.repairLoop(g.stopped, g.Snapshots.Save) })
 	g.wg.Go(func() { g.compactLoop(g.stopped) })
 	g.wg.Go(func() { g.Search.maintain(g.stopped) })
 	g.wg.Go(func() { g.Search.graphs.run(g.stopped) })

@@ -222,6 +222,9 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	// All owned by Replica. They stop when r.stop closes; Close waits.
 	r.wg.Add(1)
 	go r.watchLeadership()
+	if o.SnapshotEntries > 0 { // Otherwise, the caller takes the snapshots.
+		r.wg.Go(func() { r.repairLoop(r.stop, r.takeSnapshot) })
+	}
 	if ok {
 		r.wg.Add(1)
 		go r.campaignAfterRestart(own)

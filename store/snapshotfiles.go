@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -38,6 +39,19 @@ type snapshotFiles struct {
 	dir      string
 	log      hclog.Logger
 	starting atomic.Bool // the replica will open its snapshot for the first time
+
+	damaged     atomic.Pointer[string] // the last snapshot that did not match its checksum
+	damageFound chan struct{}          // capacity 1
+}
+
+// newestIsDamaged reports whether Open has found the newest snapshot damaged.
+func (s *snapshotFiles) newestIsDamaged() bool {
+	id := s.damaged.Load()
+	if id == nil {
+		return false
+	}
+	newest, _, err := newestSnapshot(s.dir)
+	return err == nil && newest != nil && newest.ID == *id
 }
 
 // The names of the directory, of a snapshot that is being written, and of what is in it.
@@ -51,7 +65,7 @@ const (
 // openSnapshots opens the snapshots of a replica in dir and deletes those that a crash has
 // left half written or half deleted.
 func openSnapshots(dir string, log hclog.Logger) (*snapshotFiles, error) {
-	f := &snapshotFiles{dir: filepath.Join(dir, snapshotDir), log: log}
+	f := &snapshotFiles{dir: filepath.Join(dir, snapshotDir), log: log, damageFound: wakeChannel()}
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -161,6 +175,9 @@ func readMeta(dir, id string) (*snapshotMeta, error) {
 
 // Open implements raft.SnapshotStore.
 func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	if damaged := s.damaged.Load(); damaged != nil && *damaged == id {
+		return nil, nil, ErrSnapshotChecksum
+	}
 	meta, err := readMeta(s.dir, id)
 	if err != nil {
 		return nil, nil, err
@@ -171,6 +188,10 @@ func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	}
 	if !s.starting.Swap(false) {
 		if _, err := io.Copy(io.Discard, readSnapshot(f, meta.CRC)); err != nil {
+			if errors.Is(err, ErrSnapshotChecksum) || errors.Is(err, syscall.EIO) {
+				s.damaged.Store(&id)
+				wakeUp(s.damageFound)
+			}
 			return nil, nil, errors.Join(err, f.Close())
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {

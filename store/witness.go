@@ -78,7 +78,8 @@ func OpenWitness(o WitnessOptions) (*Witness, error) {
 	w.stopped, w.stop = context.WithCancel(context.Background())
 	w.fetching, w.stopFetching = context.WithCancel(w.stopped)
 	w.fetched = make(chan struct{})
-	// Both owned by Witness. They stop with w.stopped; Close waits.
+	// All owned by Witness. They stop with w.stopped; Close waits.
+	w.wg.Go(func() { r.repairLoop(w.stopped.Done(), nil) })
 	w.wg.Add(2)
 	go w.handOverLoop()
 	go w.snapshotLoop()

@@ -76,7 +76,8 @@ func (w *Witness) snapshotLoop() {
 			return
 		case <-t.C:
 		}
-		err := w.refresh(damaged)
+		files, ok := w.files.Snapshots.(*snapshotFiles)
+		err := w.refresh(damaged || ok && files.newestIsDamaged())
 		switch {
 		case w.fetching.Err() != nil:
 			return

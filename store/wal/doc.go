@@ -42,6 +42,8 @@
 // acknowledged. A read error is never treated as the end of the log, and recovered batches are made
 // durable before they are used.
 //
+// Each later read verifies its entry again; see damage.go.
+//
 // After a failed write or sync, the log is unusable and the process must exit. The segment is not
 // used again until it has been read back from disk.
 //

@@ -37,7 +37,8 @@ func (l *Log) GetLog(i uint64, out *raft.Log) error {
 	return l.GetInto(i, out, func(size int) []byte { return make([]byte, size) })
 }
 
-// GetHeader is like GetLog, but omits the entry's data and extensions.
+// GetHeader is like GetLog, but omits the entry's data and extensions. The result is not verified,
+// so read the whole entry before you act on it.
 func (l *Log) GetHeader(i uint64, out *raft.Log) error {
 	return l.GetInto(i, out, func(int) []byte { return make([]byte, recordHead+entryHead) })
 }
@@ -47,9 +48,10 @@ func (l *Log) GetHeader(i uint64, out *raft.Log) error {
 func (l *Log) GetInto(i uint64, out *raft.Log, buffer func(size int) []byte) error {
 	p, ok := l.locate(i)
 	for ok {
-		err := l.w.read(p, l.group, i, out, buffer(p.size))
+		err := l.w.read(p, l.group, i, out, buffer(int(p.size)))
 		again, still := l.locate(i)
 		if still && again == p {
+			l.w.noteDamage(l.group, i, p, err)
 			return err
 		}
 		p, ok = again, still
@@ -89,9 +91,10 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 }
 
 func (b *batch) add(group uint32, k kind, e *raft.Log) {
-	b.changes = append(b.changes, change{group, k, e.Index, int64(len(b.buf)), entrySize(e)})
+	off := len(b.buf)
 	// Leave space for the padding of segment.write, which would otherwise copy the whole batch.
 	b.buf = appendEntry(withRoom(b.buf, entrySize(e)+pageBytes), group, k, e)
+	b.changes = append(b.changes, change{group, k, e.Index, int64(off), int32(len(b.buf) - off), recordSum(b.buf[off:])})
 }
 
 func (b *batch) mark(group uint32, k kind, index uint64) {
@@ -158,7 +161,7 @@ const copyAnyway = 64 << 10
 // worthCopyingLocked reports whether the oldest segment should be emptied. tight says that the disk is short of room.
 func (w *WAL) worthCopyingLocked(tight bool) bool {
 	oldest := w.segments[0]
-	if oldest.live <= min(copyAnyway, oldest.size/copyShare) || tight && oldest.live <= oldest.size/2 {
+	if oldest.live <= min(copyAnyway, oldest.size/copyShare) || tight && oldest.live <= oldest.size/2 || w.damageLocked() != nil {
 		return true
 	}
 	if len(w.segments) < 4 {
@@ -296,15 +299,17 @@ func (w *WAL) itemsLocked(s *segment) (items []item) {
 }
 
 func (w *WAL) copyToEnd(items []item) error {
+	var intact []*item
 	for i := range items {
 		it := &items[i]
-		if err := w.read(it.place, it.group, it.at, &it.log, make([]byte, it.place.size)); err != nil {
+		if err := w.read(it.place, it.group, it.at, &it.log, make([]byte, it.place.size)); err == nil {
+			intact = append(intact, it)
+		} else if !w.noteDamage(it.group, it.at, it.place, err) {
 			return err
 		}
 	}
 	return w.append(func(b *batch) {
-		for i := range items {
-			it := &items[i]
+		for _, it := range intact {
 			// Still where it was, and no batch on its way says otherwise.
 			if p, ok := w.indexLocked(it.group).get(it.at); ok && p == it.place && !b.changesGroup(it.group) && !w.current.changesGroup(it.group) {
 				b.add(it.group, kindCopy, &it.log)

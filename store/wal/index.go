@@ -5,8 +5,9 @@ import "iter"
 // entryLocation is where an entry's record lies.
 type entryLocation struct {
 	seg  *segment
-	off  int64 // in the segment
-	size int   // of the record
+	off  int64  // in the segment
+	size int32  // of the record
+	sum  uint32 // of the record; see damage.go
 }
 
 // An index has the locations of one group's entries, without a gap. If it is empty, first is 0.

@@ -15,7 +15,7 @@ func TestIndexAgainstMap(t *testing.T) {
 	segments := []*segment{{first: 1}}
 	near := func() uint64 { return max(x.first, 3) - 2 + r.Uint64N(x.count+5) }
 	for step := range uint64(500) {
-		p := entryLocation{&segment{first: step + 2}, 0, 1 + r.IntN(100)}
+		p := entryLocation{&segment{first: step + 2}, 0, 1 + r.Int32N(100), 0}
 		segments = append(segments, p.seg)
 		switch at := near(); r.IntN(4) {
 		case 0:

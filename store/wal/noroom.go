@@ -58,8 +58,14 @@ func (w *WAL) roomLeftLocked() int64 {
 func (l *Log) Room() int64 { return l.w.Room() }
 
 // Compact frees the oldest segment if at most half of it is live. Call it when disk space is low:
-// normal compaction waits for the log to grow, which it cannot do while writes are refused.
-func (l *Log) Compact() error { return l.w.release(true) }
+// normal compaction waits for the log to grow, which it cannot do while writes are refused. Each call
+// also advances the removal of damaged segments.
+func (l *Log) Compact() error {
+	if err := l.w.leaveDamaged(); err != nil {
+		return err
+	}
+	return l.w.release(true)
+}
 
 // TrimSpares deletes all spares but one, to free disk space.
 func (l *Log) TrimSpares() error {

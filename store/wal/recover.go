@@ -217,7 +217,7 @@ func (w *WAL) loadBatch(s *segment, off int64, records []byte) error {
 			x = &history{places: map[uint64]entryLocation{}}
 			w.replay[r.group] = x
 		}
-		x.apply(r, entryLocation{s, at, r.size})
+		x.apply(r, entryLocation{s, at, int32(r.size), recordSum(records[:r.size])})
 		at += int64(r.size)
 		records = records[r.size:]
 	}

@@ -36,6 +36,7 @@ type segment struct {
 	size   int64
 	end    int64 // where the next batch goes
 	live   int64 // bytes of entries in it that are still needed
+	damage error // why an entry in it could not be read
 }
 
 // write writes a batch, past the page cache if direct is set and that is

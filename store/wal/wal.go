@@ -52,13 +52,14 @@ type WAL struct {
 	mu       sync.Mutex
 	groups   map[uint32]*index
 	replay   map[uint32]*history // only while the log is loaded
-	segments []*segment          // oldest first; the last one is written to
-	seq      uint64              // of the next batch
-	durable  uint64              // the newest batch that is on stable storage, as those before it are
-	full     uint64              // the newest batch that has records
-	err      error               // the first failure: nothing works after it
-	pending  *batch              // collects what comes while another batch is written
-	current  *batch              // is being written: its changes aren't in the indexes yet
+	damage   map[uint32]*groupDamage
+	segments []*segment // oldest first; the last one is written to
+	seq      uint64     // of the next batch
+	durable  uint64     // the newest batch that is on stable storage, as those before it are
+	full     uint64     // the newest batch that has records
+	err      error      // the first failure: nothing works after it
+	pending  *batch     // collects what comes while another batch is written
+	current  *batch     // is being written: its changes aren't in the indexes yet
 	writing  bool
 	spares   []string    // files that wait to become segments
 	keep     int         // so many of them, see keepLocked
@@ -82,6 +83,7 @@ type batch struct {
 	buf     []byte
 	changes []change
 	clients bool          // it has clients' entries: see noroom.go
+	rotates bool          // it begins a new segment
 	turn    chan struct{} // closed when the batch before it is written
 	done    chan struct{} // closed when this one is
 	err     error         // read after done is closed
@@ -97,7 +99,8 @@ type change struct {
 	kind  kind
 	index uint64
 	off   int64 // in the batch
-	size  int
+	size  int32
+	sum   uint32
 }
 
 var (
@@ -125,7 +128,7 @@ func Open(dir string, o Options) (*WAL, error) {
 	if err := o.fs.mkdir(dir); err != nil {
 		return nil, err
 	}
-	w := &WAL{dir: dir, opt: o, groups: map[uint32]*index{}, replay: map[uint32]*history{}, seq: 1, keep: o.spares, written: make(chan struct{}, 1), stop: make(chan struct{})}
+	w := &WAL{dir: dir, opt: o, groups: map[uint32]*index{}, replay: map[uint32]*history{}, damage: map[uint32]*groupDamage{}, seq: 1, keep: o.spares, written: make(chan struct{}, 1), stop: make(chan struct{})}
 	w.idle.L = &w.mu
 	err := w.load()
 	if err == nil {
@@ -162,7 +165,7 @@ func OpenToRead(dir string) (*WAL, error) {
 
 // reader returns a log that is yet to be loaded, and then only to be read.
 func reader(fs fileSystem, dir string) *WAL {
-	w := &WAL{dir: dir, opt: Options{fs: fs}, look: true, groups: map[uint32]*index{}, replay: map[uint32]*history{}, seq: 1,
+	w := &WAL{dir: dir, opt: Options{fs: fs}, look: true, groups: map[uint32]*index{}, replay: map[uint32]*history{}, damage: map[uint32]*groupDamage{}, seq: 1,
 		err: errReadOnly, stop: make(chan struct{})}
 	w.idle.L = &w.mu
 	return w
@@ -328,7 +331,7 @@ func (w *WAL) append(fill func(*batch)) error {
 
 // commitLocked writes a batch. The lock is free while the disk works.
 func (w *WAL) commitLocked(b *batch) {
-	seg, off, err := w.roomLocked(int64(len(b.buf)), b.clients)
+	seg, off, err := w.roomLocked(b)
 	if errors.Is(err, ErrNoRoom) {
 		b.err = err
 		return
@@ -395,9 +398,9 @@ func (w *WAL) indexBatch(s *segment, off int64, b *batch) {
 		x := w.indexLocked(c.group)
 		switch c.kind {
 		case kindEntry:
-			x.put(c.index, entryLocation{s, off + c.off, c.size})
+			x.put(c.index, entryLocation{s, off + c.off, c.size, c.sum})
 		case kindCopy:
-			x.move(c.index, entryLocation{s, off + c.off, c.size})
+			x.move(c.index, entryLocation{s, off + c.off, c.size, c.sum})
 		case kindTruncate:
 			x.truncate(c.index)
 		case kindTrim:
@@ -417,14 +420,13 @@ func (w *WAL) indexLocked(group uint32) *index {
 	return x
 }
 
-// roomLocked returns where a batch of n bytes goes, in a new segment if the
-// current one is full. clients says that it has entries of clients.
-func (w *WAL) roomLocked(n int64, clients bool) (*segment, int64, error) {
-	s := w.segments[len(w.segments)-1]
-	if s.end+n > w.limitLocked(s, clients) {
+// roomLocked returns where a batch goes, in a new segment if the current one is full.
+func (w *WAL) roomLocked(b *batch) (*segment, int64, error) {
+	s, n := w.segments[len(w.segments)-1], int64(len(b.buf))
+	if s.end+n > w.limitLocked(s, b.clients) {
 		w.awaitSpareLocked() // which may fail: then the end of the segment is the reserve
 	}
-	if s.end+n > w.limitLocked(s, clients) {
+	if s.end+n > w.limitLocked(s, b.clients) || b.rotates {
 		// A segment is begun when the one before it is complete on the disk.
 		if w.durable+1 < w.seq {
 			if err := datasync(s.file); err != nil {
@@ -628,12 +630,16 @@ func (w *WAL) syncEverySecond() {
 	}
 }
 
-// read returns the entry of a group that lies at a place, as far as it fits into b.
+// read returns the entry of a group that lies at a place, as far as it fits into b. It can verify only
+// a whole entry.
 func (w *WAL) read(p entryLocation, group uint32, index uint64, out *raft.Log, b []byte) error {
 	if _, err := p.seg.file.ReadAt(b, p.off); err != nil {
 		return fmt.Errorf("read the log at %s, offset %d: %w", p.seg.path, p.off, err)
 	}
-	r, err := parsePrefix(b, p.size)
+	if len(b) == int(p.size) && recordSum(b) != p.sum {
+		return &DamageError{p.seg.path, p.off, fmt.Sprintf("entry %d of group %d does not match its checksum", index, group)}
+	}
+	r, err := parsePrefix(b, int(p.size))
 	if err != nil {
 		return &DamageError{p.seg.path, p.off, err.Error()}
 	}

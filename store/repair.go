@@ -1,0 +1,117 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/store/wal"
+)
+
+// This file repairs the files of a running replica, once a read has found them damaged. The state in
+// memory includes every applied entry, so the replica takes a new snapshot, and deletes its log up to
+// the damage. A follower that needed the entry then gets the snapshot.
+//
+// Fetching the entry from a peer would save that transfer. But it needs a protocol of its own, and does
+// not help a single node or a damaged snapshot.
+//
+// If the memory lacks the entry, the process ends. At its next start, it drops the damaged part of the
+// log, and recovers from its peers (recovering.go).
+
+const (
+	repairPause = 100 * time.Millisecond
+	// repairRetry is the pause after a failed snapshot, which may have filled the disk.
+	repairRetry = 10 * time.Second
+	// appliedWithin is how long a damaged entry may stay unapplied. It may still be in the cache.
+	appliedWithin = 10 * time.Second
+)
+
+var errNoIntactCopy = errors.New("this node has no intact copy in memory: start it again, so that it recovers from the other nodes")
+
+// repairLoop runs until stop is closed. save takes a snapshot, and is nil for a witness.
+func (r *Replica) repairLoop(stop <-chan struct{}, save func() error) {
+	var inLog, inSnapshot <-chan struct{}
+	log, shared := r.files.Log.(*wal.Log)
+	if shared {
+		inLog = log.DamageFound()
+	}
+	snapshots, ok := r.files.Snapshots.(*snapshotFiles)
+	if ok && save != nil { // A witness fetches another one.
+		inSnapshot = snapshots.damageFound
+	}
+	for {
+		select {
+		case <-stop:
+			return
+		case <-inLog:
+			if _, err := log.Damage(); err != nil {
+				found := time.Now()
+				r.repair(stop, err, func() (bool, error) { return r.repairLog(log, save, found) })
+			}
+		case <-inSnapshot:
+			if snapshots.newestIsDamaged() {
+				r.repair(stop, ErrSnapshotChecksum, func() (bool, error) {
+					err := r.saveAnew(save)
+					return !snapshots.newestIsDamaged(), err
+				})
+			}
+		}
+	}
+}
+
+// repair repeats a step until it reports that the damage is gone.
+func (r *Replica) repair(stop <-chan struct{}, damage error, step func() (done bool, err error)) {
+	r.log.Error("a file of this replica is damaged: repairing it; check the disk", "error", damage)
+	for {
+		done, err := step()
+		pause := repairPause
+		switch {
+		case done:
+			r.log.Warn("the damaged file has been replaced")
+			return
+		case errors.Is(err, errNoIntactCopy) && r.opt.Disk != nil:
+			r.opt.Disk.fatal(err)
+			return
+		case err != nil && !errors.Is(err, ErrSaving):
+			r.log.Error("cannot repair the damaged file yet", "error", err)
+			pause = repairRetry
+		}
+		if !retry.SleepOrStop(context.Background(), stop, pause) {
+			return
+		}
+	}
+}
+
+// saveAnew takes a snapshot. A leader first adds an entry, because the library takes none without one.
+func (r *Replica) saveAnew(save func() error) error {
+	if r.Leading() {
+		if err := r.within(context.Background(), r.barrier); err != nil {
+			return err
+		}
+	}
+	return save()
+}
+
+// repairLog takes one step towards a log without the damage that was found at the given time.
+func (r *Replica) repairLog(log *wal.Log, save func() error, found time.Time) (done bool, err error) {
+	index, damage := log.Damage()
+	if index == 0 {
+		return damage == nil, log.Compact()
+	}
+	all, err := r.files.Snapshots.List()
+	if err != nil {
+		return false, err
+	}
+	// The entry at which the snapshot ends must stay: a witness needs its term, and the log an end.
+	switch {
+	case len(all) > 0 && index < all[0].Index:
+		return false, r.logs.DeleteRange(0, index)
+	case save == nil, !r.hasApplied(index) && time.Since(found) > appliedWithin:
+		return false, fmt.Errorf("%w; %w", damage, errNoIntactCopy)
+	case r.hasApplied(index) && (r.Leading() || r.raft.AppliedIndex() > index):
+		return false, r.saveAnew(save)
+	}
+	return false, nil
+}

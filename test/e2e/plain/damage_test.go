@@ -1,0 +1,76 @@
+package plain
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
+)
+
+const balance = "balance-of-1000000"
+
+// damageBalance waits for a file of a running node that contains the balance, and flips one bit of it.
+func damageBalance(t *testing.T, node *harness.Process, pattern string) {
+	t.Helper()
+	e2e.Eventually(t, "a file has the balance", func() error {
+		names, err := filepath.Glob(filepath.Join(node.Dir(), "quorate-data", pattern))
+		for _, name := range names {
+			content, _ := os.ReadFile(name) // It may have been deleted.
+			if at := bytes.Index(content, []byte(balance)); at >= 0 {
+				f, err := os.OpenFile(name, os.O_WRONLY, 0)
+				e2e.Must(t, err)
+				at += len(balance) - 1
+				_, err = f.WriteAt([]byte{content[at] ^ 4}, int64(at))
+				return errors.Join(err, f.Close())
+			}
+		}
+		return fmt.Errorf("none of %v has; %v", names, err)
+	})
+}
+
+// TestPrimaryRepairsItsFiles damages what a running primary will send to a replica. No node may serve the
+// wrong value or be blamed for it, and the primary's files must be intact at its next start.
+func TestPrimaryRepairsItsFiles(t *testing.T) {
+	for name, pattern := range map[string]string{"log": "log/*.log", "snapshot": "group-1/snapshots/*[0-9]/state.bin"} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				c := startShards(t, 3, 1)
+				primary := e2e.LeaderOf(t, c)
+				addr, replica := c.Addr(primary), (primary+1)%3
+				e2e.Must(t, c.Terminate(replica))
+				for i := range 24 { // The balance then leaves the cache, and a snapshot truncates the log.
+					if e2e.Text(t, addr, "SET", "filler", strings.Repeat("x", 1<<20)); i == 2 {
+						e2e.Text(t, addr, "SET", "balance", balance)
+					}
+				}
+				if name == "snapshot" {
+					e2e.Text(t, addr, "BGREWRITEAOF")
+				}
+				damageBalance(t, c.Node(primary), pattern)
+				e2e.Must(t, errors.Join(c.Restart(replica), c.WaitReady(t.Context())))
+				e2e.Eventually(t, "the primary has repaired its file", func() error {
+					if !strings.Contains(c.Node(primary).LogTail(1000), "the damaged file has been replaced") {
+						return errors.New("its log does not say so")
+					}
+					return nil
+				})
+				e2e.Must(t, errors.Join(c.Kill(primary), c.Restart(primary), c.WaitReady(t.Context())))
+				for i := range c.Len() {
+					if got := e2e.Text(t, c.Addr(i), "GET", "balance"); got != balance {
+						t.Errorf("node %d has %q", i, got)
+					}
+				}
+				if logs := c.LogTails(1000); strings.Contains(logs, "discarding its data") || strings.Contains(logs, "the log was damaged") {
+					t.Error("a node has discarded data")
+				}
+			})
+		})
+	}
+}
