@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/follow"
@@ -171,7 +172,7 @@ func (rp *Replication) replicas(s *transport.Server) (offset int64, all []transp
 	own := rp.a.Node.Replication.Replicas()
 	alone = len(own) > 0 && !slices.ContainsFunc(own, func(r node.Replica) bool { return r.Votes })
 	for _, r := range own {
-		all = append(all, transport.Replica{IP: r.Node.Host, Port: r.Node.Port, Online: true, Offset: int64(r.Behind)})
+		all = append(all, transport.Replica{IP: r.Node.Host, Port: r.Node.Port, Online: true, Offset: int64(r.Behind), Lag: int64(r.Lag.Seconds())})
 	}
 	r := s.Replication()
 	for i := range all {
@@ -196,9 +197,13 @@ func (rp *Replication) shardReplicas() (at int64, all []transport.Replica) {
 		asked = append(asked, node.Position{Node: r.ID, Group: group.ID})
 	}
 	found := rp.a.Node.Status.Positions(m, asked)
+	var lags map[string]time.Duration
+	if g := rp.a.Node.Groups()[group.ID]; g != nil {
+		lags = g.FollowerLags()
+	}
 	for i, r := range replicas {
 		if offset := found[asked[i+1]]; offset > 0 {
-			all = append(all, transport.Replica{IP: r.Host, Port: r.Port, Online: true, Offset: int64(offset)})
+			all = append(all, transport.Replica{IP: r.Host, Port: r.Port, Online: true, Offset: int64(offset), Lag: int64(lags[r.ID].Seconds())})
 		}
 	}
 	return int64(found[asked[0]]), all

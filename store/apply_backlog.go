@@ -30,17 +30,23 @@ const omitted = "content omitted"
 type backlogLog struct{ endTrackingLog }
 
 // GetLog implements raft.LogStore. It may omit the content of a command that the library reads for
-// its queue, if the size times the number of entries ahead of it exceeds backlogBytes.
+// its queue, if the size times the number of entries ahead of it exceeds backlogBytes. For a follower,
+// the library needs to know only whether an entry exists, because the flow reads it (flow.go).
 func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
+	if held := b.r.logs.inMemory(index, l); held && !headroom.Limited() {
+		return nil // Reading it from the disk again would slow down a replica that is already behind.
+	} else if !held && raftaccess.ReadsForFollower() {
+		first, err := b.r.files.Log.FirstIndex()
+		if *l = (raft.Log{Index: index}); err == nil && (first == 0 || index < first) {
+			err = raft.ErrLogNotFound
+		}
+		return err
+	}
 	// Only shards omit content. A witness (a voter without data in memory) compacts its log itself,
 	// so an entry could be gone before its turn.
 	_, shard := b.r.opt.FSM.(groupFSM)
 	ahead := int64(index - min(index, b.r.begin.applied.Load()+1))
-	if !shard || ahead == 0 {
-		return b.endTrackingLog.GetLog(index, l)
-	}
-	// Reading an entry from the disk again would slow down a replica that is already behind.
-	if b.r.logs.cached(index, l) && !headroom.Limited() || !raftaccess.ReadsForApply() {
+	if !shard || ahead == 0 || !raftaccess.ReadsForApply() {
 		return b.endTrackingLog.GetLog(index, l)
 	}
 	largest := knob.ApplyBacklog.Of64(backlogBytes) / ahead

@@ -31,6 +31,7 @@ type Disk struct {
 	minFree atomic.Int64   // bytes that must stay free for writes to be accepted
 	fatal   func(error)
 
+	windows nodeWindows // for the entries that all groups read from it for followers
 	writes  writeTimes
 	writing atomic.Int64 // bytes of the log writes in progress
 	syncs   atomic.Int64

@@ -47,6 +47,16 @@ func (r *Replica) distance() time.Duration {
 	return time.Duration(r.far.value.Load())
 }
 
+// distanceTo is like distance for one member.
+func (r *Replica) distanceTo(id raft.ServerID, addr raft.ServerAddress) time.Duration {
+	if t, ok := r.trans.(distantTransport); ok {
+		if trip, known := t.RoundTrip(id, addr); known && trip >= farRoundTrip {
+			return trip
+		}
+	}
+	return 0
+}
+
 // MajorityRoundTrip returns the network round trip to the nearest majority of voters, or zero if it
 // is unknown or this replica is the only voter.
 func (r *Replica) MajorityRoundTrip() time.Duration {

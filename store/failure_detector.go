@@ -166,6 +166,7 @@ func (d *failureDetector) check(passed, limit time.Duration) {
 		if lag >= r.stallLimit() && r.opt.OnStalled != nil {
 			r.opt.OnStalled(r)
 		}
+		r.eachFlow(func(f *flow) { f.measureLag() })
 		d.checkQuorum(passed, limit)
 	case r.raft.State() != raft.Follower:
 		d.quiet = 0 // The library retries elections automatically.

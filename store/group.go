@@ -242,7 +242,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 			return nil, err
 		}
 	}
-	o.Replica.FSM, o.Replica.pipelines = groupFSM{g}, true
+	o.Replica.FSM = groupFSM{g}
 	o.Replica.OnLeader = g.onLeader
 	o.Replica.OnFollower = g.onFollower
 	// NewRaft restores the newest snapshot through g before it returns.

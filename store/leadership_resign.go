@@ -82,7 +82,7 @@ func (r *Replica) awaitsSuccessor() bool {
 var errResigned = errors.New("this replica has resigned as leader")
 
 // TimeoutNow implements raft.Transport.
-func (t retryingTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t flowTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	sent := &termEvent{t.r.raft.CurrentTerm(), time.Now()}
 	t.r.resignation.transfer.Store(sent)
 	err := t.Transport.TimeoutNow(id, addr, args, resp)

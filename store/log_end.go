@@ -20,6 +20,9 @@ type endTrackingLog struct {
 
 // DeleteRange implements raft.LogStore.
 func (l endTrackingLog) DeleteRange(first, last uint64) error {
+	if last = l.r.deletable(last); last < first { // A leader deletes entries only to compact its log.
+		return nil
+	}
 	var previous raft.Log
 	if err := l.GetLog(first-1, &previous); errors.Is(err, raft.ErrLogNotFound) {
 		previous = raft.Log{}

@@ -46,6 +46,9 @@ type overlapLog struct {
 	newest  atomic.Uint64             // the last entry whose write has been requested
 	led     atomic.Pointer[[2]uint64] // first and last of the commands that were stored by a leader, and may not be applied
 
+	appended atomic.Uint64                 // the last entry, before the library knows it; 0 after a deletion
+	awaited  atomic.Pointer[chan struct{}] // see nextAppend; nil if nobody waits
+
 	mu      sync.Mutex
 	writing []*raft.Log   // is being written, consecutive indexes; nil: nothing is
 	done    chan struct{} // closed at the end of that write
@@ -62,6 +65,31 @@ func (o *overlapLog) StoreLog(l *raft.Log) error { return o.StoreLogs([]*raft.Lo
 // only. A watched disk ends the process when a write fails (Disk.do); where none
 // is watched the entry stays unwritten and unapplied, and the next write fails.
 func (o *overlapLog) StoreLogs(logs []*raft.Log) error {
+	if err := o.store(logs); err != nil {
+		return err
+	}
+	o.appended.Store(logs[len(logs)-1].Index)
+	o.wakeFlows()
+	return nil
+}
+
+func (o *overlapLog) wakeFlows() {
+	if awaited := o.awaited.Swap(nil); awaited != nil {
+		close(*awaited)
+	}
+}
+
+// nextAppend returns a channel that is closed when there is a new entry, or by wakeFlows.
+func (o *overlapLog) nextAppend() <-chan struct{} {
+	for {
+		if awaited := o.awaited.Load(); awaited != nil {
+			return *awaited
+		}
+		o.awaited.CompareAndSwap(nil, new(make(chan struct{})))
+	}
+}
+
+func (o *overlapLog) store(logs []*raft.Log) error {
 	o.newest.Store(logs[len(logs)-1].Index)
 	if err := o.wait(); err != nil {
 		return err
@@ -199,21 +227,31 @@ func (o *overlapLog) committed(index uint64) uint64 {
 
 // GetLog implements raft.LogStore.
 func (o *overlapLog) GetLog(index uint64, out *raft.Log) error {
+	if o.inMemory(index, out) {
+		return nil
+	}
+	if first, _ := o.first(); first != 0 && index >= first {
+		if err := o.wait(); err != nil {
+			return err
+		}
+	}
+	return o.logCache.GetLog(index, out)
+}
+
+// inMemory copies an entry to out if that needs no access to the disk.
+func (o *overlapLog) inMemory(index uint64, out *raft.Log) bool {
 	o.mu.Lock()
 	if o.writing == nil || index < o.writing[0].Index {
 		o.mu.Unlock()
-		return o.logCache.GetLog(index, out)
+		return o.cached(index, out)
 	}
-	if i := index - o.writing[0].Index; i < uint64(len(o.writing)) && o.leads() {
-		*out = *o.writing[i]
-		o.mu.Unlock()
-		return nil
+	defer o.mu.Unlock()
+	i := index - o.writing[0].Index
+	if i >= uint64(len(o.writing)) || !o.leads() {
+		return false
 	}
-	o.mu.Unlock()
-	if err := o.wait(); err != nil {
-		return err
-	}
-	return o.logCache.GetLog(index, out)
+	*out = *o.writing[i]
+	return true
 }
 
 // FirstIndex implements raft.LogStore.
@@ -237,23 +275,6 @@ func (o *overlapLog) DeleteRange(min, max uint64) error {
 	if err := o.wait(); err != nil {
 		return err
 	}
+	o.appended.Store(0)
 	return o.logCache.DeleteRange(min, max)
-}
-
-// overlapTransport sends followers no commit that rests on a write in progress.
-type overlapTransport struct {
-	Transport
-	log *overlapLog
-}
-
-// AppendEntries implements raft.Transport.
-func (t overlapTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	t.limitCommit(args)
-	return t.Transport.AppendEntries(id, target, args, resp)
-}
-
-// limitCommit lowers a request's commit index to what the follower may learn. Followers of releases
-// up to 0.7.0 have no receiver, and rely on the sender to stay within the matched entries.
-func (t overlapTransport) limitCommit(args *raft.AppendEntriesRequest) {
-	args.LeaderCommitIndex = min(t.log.committed(args.LeaderCommitIndex), lastMatched(args))
 }

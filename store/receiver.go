@@ -34,7 +34,7 @@ type receiver struct {
 
 // receivingTransport makes the library read its requests from a receiver.
 type receivingTransport struct {
-	pipeliningTransport
+	flowTransport
 	checked <-chan raft.RPC
 }
 

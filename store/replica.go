@@ -95,8 +95,6 @@ type ReplicaOptions struct {
 	OnStalled func(*Replica)
 	// OnReplaced, if set, is called when a leader has taken over from the given node. It must not block.
 	OnReplaced func(node string)
-
-	pipelines bool // The group may have several entries in flight; see append_pipeline.go.
 }
 
 // Replica is one member of a Raft group on this node, whatever its state
@@ -131,6 +129,7 @@ type Replica struct {
 	reads    confirmations
 	far      cachedDistance
 	contacts contacts
+	flows    flows
 	lease    lease
 	stop     chan struct{}
 	wg       sync.WaitGroup
@@ -177,7 +176,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	c.LocalID = r.id
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = o.Timeout, o.Timeout, o.Timeout
 	c.CommitTimeout = min(50*time.Millisecond, o.Timeout/4)
-	c.MaxAppendEntries = knob.EntriesPerRequest.Of(entriesPerRequest)
+	c.MaxAppendEntries = knob.EntriesPerRequest.Of(c.MaxAppendEntries) // It batches writes; flows have their own limits.
 	c.NotifyCh = r.notify
 	quiet := newRaftLog(o.Logger.Named("raft"), r.commits.address)
 	c.Logger = quiet
@@ -195,14 +194,18 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 
 	r.logs = &overlapLog{logCache: newLogCache(logs, o.CacheBytes), began: r.begin.first.Store, applied: r.begin.applied.Load, leads: func() bool { return r.Serving() != 0 && r.Leading() }, stirs: func() { r.timers.stir() }}
 	var err error
-	out := overlapTransport{retryingTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}, r.logs}
+	out := flowTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}
 	r.votes = out
+	if r.flows.windows = new(nodeWindows); o.Disk != nil {
+		r.flows.windows = &o.Disk.windows
+	}
+	r.flows.open, r.flows.close = context.WithCancel(context.Background())
 	votes := &voteStore{StableStore: stable}
 	r.raftStopped = make(chan struct{})
 	incoming := &receiver{r: r, checked: make(chan raft.RPC), stop: r.raftStopped}
 	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, backlogLog{endTrackingLog{r.logs, r}},
 		boundVotes{recoveringVotes{votes, r}, r}, o.Files.Snapshots,
-		receivingTransport{pipeliningTransport{out, r}, incoming.checked})
+		receivingTransport{out, incoming.checked})
 	if err != nil {
 		return nil, fmt.Errorf("start raft of group %d: %w", o.Group, err)
 	}
@@ -243,6 +246,7 @@ func (r *Replica) Close() error {
 		return nil
 	}
 	close(r.stop)
+	r.flows.close()
 	r.stepDown()
 	// The transport first: a silent peer must not hold the shutdown up
 	// (hashicorp/raft issues 268 and 312).

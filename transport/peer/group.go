@@ -151,7 +151,7 @@ func (g *GroupTransport) SetVoteGuard(refuses func(candidate string) bool) {
 // reads the connection: it must not block.
 func (g *GroupTransport) SetBallots(f func(request any)) { g.ballot.Store(&f) }
 
-// AppendEntriesPipeline always refuses. Package store builds its pipeline on StartAppend.
+// AppendEntriesPipeline always refuses. Package store streams entries with StartAppend.
 func (g *GroupTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -208,7 +208,7 @@ func (g *GroupTransport) StartAppend(id raft.ServerID, target raft.ServerAddress
 	}
 	q := request{kind: kindGroup, ordered: true, group: g.numberOf(id), rpc: rpcAppendEntries, append: args}
 	c, size := g.connection(id, target), q.bytes()
-	if c == nil || c.node != slots.NodeOf(string(id)) || size > g.m.opts.MaxBatch || size >= knob.LargeRequest.Of(largeRequest) {
+	if c == nil || c.node != slots.NodeOf(string(id)) || g.batch(args.Entries) < len(args.Entries) || size >= knob.LargeRequest.Of(largeRequest) {
 		return nil
 	}
 	k := g.m.newCall(g.appendLimit(args))

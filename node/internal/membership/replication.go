@@ -213,6 +213,8 @@ type Replica struct {
 	Node   *slots.Node
 	Behind uint64 // Lag in log entries.
 	Votes  bool   // Whether it counts towards the majority for writes.
+
+	Lag time.Duration // How long it takes to store an entry.
 }
 
 // Replicas queries the replicas and returns those that respond. It returns nil unless this node
@@ -242,11 +244,11 @@ func (r *Replication) Replicas() (all []Replica) {
 	for _, s := range g.Members() {
 		votes[string(s.ID)] = s.Suffrage == raft.Voter
 	}
-	answers := g.Statuses()
+	answers, lags := g.Statuses(), g.FollowerLags()
 	at := g.Status().Applied
 	for _, id := range m.NodeIDs() {
 		if st, ok := answers[id]; ok && counts(m.Nodes[id]) {
-			all = append(all, Replica{Node: m.Nodes[id], Behind: at - min(at, st.Applied), Votes: votes[id]})
+			all = append(all, Replica{Node: m.Nodes[id], Behind: at - min(at, st.Applied), Votes: votes[id], Lag: lags[id]})
 		}
 	}
 	return all

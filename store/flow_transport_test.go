@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"io"
+	"os"
 	"testing"
 	"time"
 
@@ -41,9 +42,14 @@ func TestSnapshotWaitsForReplica(t *testing.T) {
 		ok   bool
 	}{{member, leader.Serving(), true}, {"stranger", leader.Serving(), false}, {member, leader.Serving() - 1, false}} {
 		l := &late{questions: 3}
-		err := retryingTransport{l, leader}.InstallSnapshot(c.id, "", &raft.InstallSnapshotRequest{Term: c.term}, nil, nil)
-		if (err == nil) != c.ok {
-			t.Errorf("%+v: %v", c, err)
+		file, err := os.Open(os.DevNull)
+		must(t, err)
+		install := func() error {
+			return flowTransport{l, leader}.InstallSnapshot(c.id, "", &raft.InstallSnapshotRequest{Term: c.term}, &raft.InstallSnapshotResponse{}, file)
+		}
+		first := install()
+		if closed := file.Close() != nil; closed != c.ok || first == nil || (install() == nil) != c.ok {
+			t.Errorf("%+v: %v; the file was closed: %t", c, first, closed)
 		}
 	}
 }

@@ -1,0 +1,94 @@
+package sim
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// farTrip is the round trip to a replica that the majority does not need.
+const farTrip = 100 * time.Millisecond
+
+// withFarFollower runs a test on three voters, of which only the follower is distant.
+func withFarFollower(t *testing.T, test func(*testing.T, *distantServer)) {
+	atDistance(t, 3, func(t *testing.T, s *distantServer) {
+		leader := s.members[s.leader].name
+		for i, m := range s.members {
+			delay := 50 * time.Microsecond
+			if i == s.follower {
+				delay = farTrip / 2
+			}
+			s.net.SetDelay(leader, m.name, delay, 0)
+			s.net.SetDelay(m.name, leader, delay, 0)
+		}
+		time.Sleep(time.Minute) // A connection remembers its shortest round trip for up to 30 s.
+		test(t, s)
+	})
+}
+
+// write runs a write at the leader, and returns the index of its entry.
+func (s *distantServer) write(key, value string) uint64 {
+	s.t.Helper()
+	if reply, _, err := do(s.nodeAt(s.leader), "SET", key, value); reply != "+OK\r\n" {
+		s.t.Fatalf("SET: %q, %v", reply, err)
+	}
+	return s.shard.Status().Applied
+}
+
+// TestFarFollowerKeepsUp writes far more entries per round trip than the Raft library would send.
+func TestFarFollowerKeepsUp(t *testing.T) {
+	withFarFollower(t, func(t *testing.T, s *distantServer) {
+		for _, writes := range []int{1, 3000} {
+			var last uint64
+			for i := range writes {
+				last = s.write("key", strconv.Itoa(i))
+			}
+			began := time.Now()
+			if n := s.shard.Acked(last); n < 1 || s.shard.Acked(last) != 2 || time.Since(began) > 2*farTrip {
+				t.Errorf("after %d writes, %d replicas have the last one within %v", writes, n, time.Since(began))
+			}
+		}
+	})
+}
+
+// TestFollowerLagOnSlowLink writes faster than the follower's link, and then lets it catch up.
+func TestFollowerLagOnSlowLink(t *testing.T) {
+	withFarFollower(t, func(t *testing.T, s *distantServer) {
+		const rate = 1 << 20
+		s.net.SetBandwidth(s.members[s.leader].name, s.members[s.follower].name, rate)
+		lag := func() time.Duration { return s.shard.FollowerLags()[s.nodeAt(s.follower).ID()] }
+		began := time.Now()
+		for range 80 {
+			s.write("key", strings.Repeat("x", rate/8))
+		}
+		if time.Sleep(5 * time.Second); lag() < 4*time.Second {
+			t.Errorf("the lag is %v, with %v of entries to go", lag(), 10*time.Second-time.Since(began))
+		}
+		s.wait("the follower has caught up", 7*time.Second, func() bool { return lag() == 0 })
+		if has, want := s.nodeAt(s.follower).Groups()[1].Status().LastIndex, s.shard.Status().LastIndex; has != want {
+			t.Errorf("the lag is zero at entry %d of %d", has, want)
+		}
+	})
+}
+
+// TestCompactionKeepsLogOfSlowFollower takes a snapshot while a follower is further behind than the log
+// that is usually kept.
+func TestCompactionKeepsLogOfSlowFollower(t *testing.T) {
+	withFarFollower(t, func(t *testing.T, s *distantServer) {
+		s.net.SetBandwidth(s.members[s.leader].name, s.members[s.follower].name, 4<<20)
+		var last uint64
+		for range 48 {
+			last = s.write("key", strings.Repeat("x", 1<<20))
+		}
+		s.must(s.shard.Snapshots.Save())
+		follower := s.nodeAt(s.follower).Groups()[1]
+		for has := follower.Status().LastIndex; has < last; time.Sleep(farTrip) {
+			now := follower.Status().LastIndex
+			if now > has+2 {
+				t.Fatalf("the follower has skipped from entry %d to %d with a snapshot", has, now)
+			}
+			has = now
+		}
+	})
+}
