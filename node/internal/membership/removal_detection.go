@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
 )
 
 // A removed node receives no more updates from the control group, and it may have been down during
@@ -18,10 +19,17 @@ import (
 // serveGone implements core.SvcGone. The reply is 1 if the calling node was removed, and 0
 // otherwise.
 func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
-	if slices.Contains(rm.n.Map().Gone, from) {
+	if rm.isGone(rm.n.Map(), from) {
 		return append(dst, 1)
 	}
 	return append(dst, 0)
+}
+
+// isGone reports whether a node has left for good. One that another has replaced at its address keeps its
+// votes until that node has caught up. If it returns before then, it can still complete a majority.
+func (rm *Removal) isGone(m *slots.Map, id string) bool {
+	c := rm.n.Control()
+	return slices.Contains(m.Gone, id) && (c == nil || !slices.Contains(core.VoterIDs(c.Members()), id))
 }
 
 // Removed reports whether this node was removed from its cluster.
@@ -48,7 +56,7 @@ func (rm *Removal) CheckRemoved(since time.Time) {
 	if rm.n.Removed() || between || rm.n.Options.Witness {
 		return
 	}
-	gone := slices.Contains(m.Gone, id)
+	gone := rm.isGone(m, id)
 	if !rm.n.ClusterMode() {
 		self := m.Nodes[id]
 		if self != nil {

@@ -72,7 +72,7 @@ func (rm *Removal) RemoveMember(ctx context.Context, id string) error {
 // removed reports whether a node was removed, according to this node or any peer. A leaving node
 // does not receive the final map.
 func (rm *Removal) removed(ctx context.Context, id string) bool {
-	if slices.Contains(rm.n.Map().Gone, id) {
+	if rm.isGone(rm.n.Map(), id) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -109,7 +109,7 @@ func (rm *Removal) serveRemoved(ctx context.Context, from string, req []byte) ([
 	if err := json.Unmarshal(req, &id); err != nil {
 		return nil, err
 	}
-	gone := slices.Contains(rm.n.Map().Gone, id)
+	gone := rm.isGone(rm.n.Map(), id)
 	if gone && from == id { // It will discard its data.
 		gone = !slices.ContainsFunc(rm.status.State(ctx).Groups, func(g placement.GroupState) bool { return g.NoMajorityMs != 0 })
 	}
