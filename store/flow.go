@@ -269,7 +269,7 @@ func (f *flow) read(q *flowRequest, first bool) error {
 		}
 		// A shard that keeps up never waits for the window, which others may be using to catch up.
 		if q.carries() && q.bytes+size > appendBytes || !(first && held) && !f.charge(q, size, first) {
-			return nil
+			return f.r.flows.open.Err()
 		}
 		if !held {
 			if err := f.r.logs.GetLog(i, l); err != nil {
