@@ -50,6 +50,9 @@ func OpenStopped(dir string) (*Stopped, error) {
 	s.ID, s.Cluster = s.id.Node, s.id.Mode == "cluster"
 	if s.id.Log == datadir.LogShared {
 		if s.wal, err = wal.OpenToRead(datadir.SharedLogDir(dir)); err != nil {
+			if errors.As(err, new(*wal.DamageError)) {
+				err = fmt.Errorf("%w. To discard the entries from there on, run \"quorate log repair --dir %s\", and then repeat this command", err, dir)
+			}
 			return nil, errors.Join(err, s.Close())
 		}
 	}

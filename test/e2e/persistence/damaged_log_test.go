@@ -64,6 +64,9 @@ func TestDamagedLogAlone(t *testing.T) {
 	}
 	bin, err := harness.Binary()
 	e2e.Must(t, err)
+	if out, err := e2e.RunTool("", bin, "recover", "--dir", c.Node(0).Dir(), "--yes"); !strings.Contains(fmt.Sprint(out, err), command) {
+		t.Errorf("recover does not name the repair: %v\n%s", err, out)
+	}
 	out, err := e2e.RunTool("", bin, strings.Fields(command)[1:]...)
 	if err != nil || !strings.Contains(out, "The damaged data is kept as "+file+".damaged-") {
 		t.Fatalf("%s: %v\n%s", command, err, out)
