@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -35,10 +36,25 @@ const (
 	queueTime                     = 50 * time.Millisecond
 )
 
+// flowSource is what the flows of a replica share.
+type flowSource struct {
+	leader interface {
+		leads(term uint64) bool
+		lastIndex() uint64
+		commitIndex() uint64
+		distanceTo(raft.ServerID, raft.ServerAddress) time.Duration
+		noteAnswer(raft.ServerID, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse, error)
+	}
+	logs  *overlapLog
+	sizes sizedLog         // It may be nil.
+	link  distantTransport // It may be nil.
+	open  context.Context  // It ends when the replica closes.
+}
+
 // flow is the state of replication to one follower in one term. The library's call owns it, except for
 // its atomic fields and lag.
 type flow struct {
-	r      *Replica
+	*flowSource
 	trans  Transport
 	id     raft.ServerID
 	addr   raft.ServerAddress
@@ -106,12 +122,12 @@ func (f *flow) rewind(state flowState) {
 // exchange sends what it can, and returns the oldest request once that has an outcome.
 func (f *flow) exchange() (*flowRequest, error) {
 	if time.Since(f.measured) > distanceLasts {
-		f.trip, f.measured = f.r.distanceTo(f.id, f.addr), time.Now()
+		f.trip, f.measured = f.leader.distanceTo(f.id, f.addr), time.Now()
 	}
 	for !f.answered() {
 		var appended <-chan struct{} // A near follower gets new entries with its next request.
 		if f.trip > 0 {
-			appended = f.r.logs.nextAppend()
+			appended = f.logs.nextAppend()
 		}
 		paused := f.pause() > 0
 		if err := f.fill(); len(f.sent) == 0 {
@@ -179,8 +195,8 @@ func (f *flow) fill() error {
 		}
 		var wait func() error
 		q.sent = time.Now()
-		if link, ok := f.r.trans.(distantTransport); ok && f.state == streaming && (!first || f.backlog || f.trip > 0) {
-			wait = link.StartAppend(f.id, f.addr, &q.args, &q.resp)
+		if f.link != nil && f.state == streaming && (!first || f.backlog || f.trip > 0) {
+			wait = f.link.StartAppend(f.id, f.addr, &q.args, &q.resp)
 		}
 		// Without a connection, or if it needs a separate one, the request might not keep its order.
 		if f.blocked = wait == nil; f.blocked && !first {
@@ -204,7 +220,7 @@ func (f *flow) fill() error {
 // reportCommit makes a flow that is waiting for an answer send the commit index without delay.
 func (f *flow) reportCommit(index uint64) {
 	f.wanted.Store(max(f.wanted.Load(), index))
-	f.r.logs.wakeFlows()
+	f.logs.wakeFlows()
 }
 
 // reports tells whether a request is the first to carry the wanted commit index.
@@ -216,7 +232,7 @@ func (f *flow) reports(q *flowRequest) bool {
 // finish records the outcome of a request and frees its memory, even if nobody waits for it any more.
 func (f *flow) finish(q *flowRequest, err error) {
 	q.err, q.took = err, time.Since(q.sent)
-	f.r.noteAnswer(f.id, &q.args, &q.resp, err)
+	f.leader.noteAnswer(f.id, &q.args, &q.resp, err)
 	if f.release(q); err == nil { // After a failure, the transport may still be using the entries.
 		q.args.Entries = nil
 	}
@@ -233,7 +249,7 @@ func (f *flow) build(first bool) (*flowRequest, error) {
 	q := &flowRequest{args: f.head, end: f.end}
 	if q.end.term == 0 && q.end.index > 0 {
 		var previous raft.Log
-		if err := f.r.logs.GetLog(q.end.index, &previous); err != nil {
+		if err := f.logs.GetLog(q.end.index, &previous); err != nil {
 			return q, err
 		}
 		q.end.term, f.confirmed.term = previous.Term, previous.Term
@@ -243,8 +259,8 @@ func (f *flow) build(first bool) (*flowRequest, error) {
 		return q, err
 	}
 	// Followers of releases up to 0.7.0 rely on the sender to stay within the matched entries.
-	q.args.LeaderCommitIndex = min(f.r.logs.committed(f.r.raft.CommitIndex()), q.end.index)
-	if !f.r.leads(f.head.Term) { // Checked last: after its term, the log may have another leader's entries.
+	q.args.LeaderCommitIndex = min(f.logs.committed(f.leader.commitIndex()), q.end.index)
+	if !f.leader.leads(f.head.Term) { // Checked last: after its term, the log may have another leader's entries.
 		return q, ErrNotLeader
 	}
 	return q, nil
@@ -252,7 +268,7 @@ func (f *flow) build(first bool) (*flowRequest, error) {
 
 // read adds the entries that fit into a request and into the node's window.
 func (f *flow) read(q *flowRequest, first bool) error {
-	last, most := max(f.r.raft.LastIndex(), f.r.logs.appended.Load()), knob.EntriesPerRequest.Of(appendEntries)
+	last, most := max(f.leader.lastIndex(), f.logs.appended.Load()), knob.EntriesPerRequest.Of(appendEntries)
 	switch f.state {
 	case probing:
 		most = min(most, probeEntries)
@@ -262,17 +278,17 @@ func (f *flow) read(q *flowRequest, first bool) error {
 	defer func() { f.backlog = q.end.index < last }()
 	for i := q.end.index + 1; i <= last && len(q.args.Entries) < most; i++ {
 		l := new(raft.Log)
-		held := f.r.logs.inMemory(i, l)
+		held := f.logs.inMemory(i, l)
 		size := int64(len(l.Data))
-		if log, ok := f.r.files.Log.(sizedLog); ok && !held {
-			size = log.Bytes(i, i)
+		if f.sizes != nil && !held {
+			size = f.sizes.Bytes(i, i)
 		}
 		// A shard that keeps up never waits for the window, which others may be using to catch up.
 		if q.carries() && q.bytes+size > appendBytes || !(first && held) && !f.charge(q, size, first) {
-			return f.r.flows.open.Err()
+			return f.open.Err()
 		}
 		if !held {
-			if err := f.r.logs.GetLog(i, l); err != nil {
+			if err := f.logs.GetLog(i, l); err != nil {
 				return err
 			}
 		}
@@ -285,7 +301,7 @@ func (f *flow) read(q *flowRequest, first bool) error {
 // charge takes room for an entry from the node's window. It waits only if the flow has nothing else.
 func (f *flow) charge(q *flowRequest, size int64, first bool) bool {
 	size = min(size, nodeWindow)
-	taken := f.shared.TryAcquire(size) || first && !q.carries() && f.shared.Acquire(f.r.flows.open, size) == nil
+	taken := f.shared.TryAcquire(size) || first && !q.carries() && f.shared.Acquire(f.open, size) == nil
 	if taken {
 		q.charged += size
 	}

@@ -30,7 +30,7 @@ func (t flowTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, 
 	if args.PrevLogEntry == 0 && len(args.Entries) == 0 {
 		return t.heartbeat(id, addr, args, resp)
 	}
-	f := t.r.takeFlow(id, args.Term)
+	f := t.r.flows.take(id, args.Term)
 	defer f.busy.Store(false)
 	args.Entries = nil
 	if f.trans, f.addr, f.head = t.Transport, addr, *args; f.confirmed.index != args.PrevLogEntry {
@@ -114,7 +114,7 @@ func (t flowTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress
 		}
 		return errSnapshotClosed
 	}
-	f := t.r.takeFlow(id, args.Term)
+	f := t.r.flows.take(id, args.Term)
 	defer f.busy.Store(false)
 	f.failed.Store(false)
 	f.snapshot.Store(args.LastLogIndex)

@@ -29,18 +29,31 @@ func (w *nodeWindows) of(id raft.ServerID) *semaphore.Weighted {
 
 // flows has the flows of a replica's latest term as the leader. It is safe for concurrent use.
 type flows struct {
+	source  flowSource
 	windows *nodeWindows
-	open    context.Context // It ends when the replica closes.
-	close   context.CancelFunc
+	close   context.CancelFunc // It ends source.open.
 
 	mu   sync.Mutex
 	term uint64
 	byID map[raft.ServerID]*flow
 }
 
-// takeFlow returns the flow to a follower for one call of the library, which must clear its busy flag.
-func (r *Replica) takeFlow(id raft.ServerID, term uint64) *flow {
-	fs := &r.flows
+// newFlows returns the flows of a replica whose log has been opened.
+func newFlows(r *Replica) *flows {
+	fs := &flows{source: flowSource{leader: r, logs: r.logs}, windows: new(nodeWindows)}
+	fs.source.sizes, _ = r.files.Log.(sizedLog)
+	fs.source.link, _ = r.trans.(distantTransport)
+	fs.source.open, fs.close = context.WithCancel(context.Background())
+	if r.opt.Disk != nil {
+		fs.windows = &r.opt.Disk.windows
+	}
+	return fs
+}
+
+func (r *Replica) commitIndex() uint64 { return r.raft.CommitIndex() }
+
+// take returns the flow to a follower for one call of the library, which must clear its busy flag.
+func (fs *flows) take(id raft.ServerID, term uint64) *flow {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	if term > fs.term {
@@ -49,7 +62,7 @@ func (r *Replica) takeFlow(id raft.ServerID, term uint64) *flow {
 	// A member that was removed and added again can briefly have two of the library's goroutines.
 	f := fs.byID[id]
 	if f == nil || term < fs.term || f.busy.Swap(true) {
-		f = &flow{r: r, id: id, shared: fs.windows.of(id), window: smallestWindow}
+		f = &flow{flowSource: &fs.source, id: id, shared: fs.windows.of(id), window: smallestWindow}
 		if f.busy.Store(true); term == fs.term {
 			fs.byID[id] = f
 		}
@@ -57,18 +70,25 @@ func (r *Replica) takeFlow(id raft.ServerID, term uint64) *flow {
 	return f
 }
 
-// eachFlow calls do for the flow to each member, if this replica leads.
-func (r *Replica) eachFlow(do func(*flow)) {
-	members := r.members()
-	r.flows.mu.Lock()
-	defer r.flows.mu.Unlock()
-	if !r.leads(r.flows.term) {
-		return
+// to returns the flows to the given members, if the replica still leads.
+func (fs *flows) to(members []raft.Server) (found []*flow) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if !fs.source.leader.leads(fs.term) {
+		return nil
 	}
 	for _, s := range members {
-		if f := r.flows.byID[s.ID]; f != nil {
-			do(f)
+		if f := fs.byID[s.ID]; f != nil {
+			found = append(found, f)
 		}
+	}
+	return found
+}
+
+// eachFlow calls do for the flow to each member, if this replica leads.
+func (r *Replica) eachFlow(do func(*flow)) {
+	for _, f := range r.flows.to(r.members()) {
+		do(f)
 	}
 }
 
@@ -81,7 +101,7 @@ func (f *flow) noteStored(index uint64) {
 
 // measureLag returns how long the follower takes to store an entry. It must be called regularly.
 func (f *flow) measureLag() time.Duration {
-	return f.lag.measure(f.r.raft.LastIndex(), func(index uint64) bool { return f.stored.Load() >= index })
+	return f.lag.measure(f.leader.lastIndex(), func(index uint64) bool { return f.stored.Load() >= index })
 }
 
 // FollowerLags returns how long each other member takes to store this leader's entries, by node ID.
@@ -111,8 +131,8 @@ func (r *Replica) deletable(upTo uint64) uint64 {
 			return
 		}
 		var kept int64 // A log without sizes is kept until the disk is short of space.
-		if log, ok := r.files.Log.(sizedLog); ok {
-			kept = log.Bytes(has, upTo)
+		if f.sizes != nil {
+			kept = f.sizes.Bytes(has, upTo)
 		}
 		if d := r.opt.Disk; d == nil || kept <= (d.LogRoom()+kept)/keptShare {
 			limit = min(limit, has-1) // The next request names the term of the follower's last entry.

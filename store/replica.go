@@ -129,7 +129,7 @@ type Replica struct {
 	reads    confirmations
 	far      cachedDistance
 	contacts contacts
-	flows    flows
+	flows    *flows
 	lease    lease
 	stop     chan struct{}
 	wg       sync.WaitGroup
@@ -196,10 +196,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	var err error
 	out := flowTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}
 	r.votes = out
-	if r.flows.windows = new(nodeWindows); o.Disk != nil {
-		r.flows.windows = &o.Disk.windows
-	}
-	r.flows.open, r.flows.close = context.WithCancel(context.Background())
+	r.flows = newFlows(r)
 	votes := &voteStore{StableStore: stable}
 	r.raftStopped = make(chan struct{})
 	incoming := &receiver{r: r, checked: make(chan raft.RPC), stop: r.raftStopped}

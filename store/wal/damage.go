@@ -56,17 +56,21 @@ func (w *WAL) noteDamage(group uint32, index uint64, p entryLocation, err error)
 
 // DamageFound returns a channel that is signaled when one of the group's entries cannot be read.
 func (l *Log) DamageFound() <-chan struct{} {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	return l.w.damageOfLocked(l.group).found
+	d, _ := l.w.damageOf(l.group)
+	return d.found
 }
 
 // Damage returns the group's last entry that is known to be damaged, or 0. The error describes any
 // damage that is still in the files. Delete the entry, and call Compact until the error is nil.
 func (l *Log) Damage() (index uint64, err error) {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	return l.w.damageOfLocked(l.group).index, l.w.damageLocked()
+	d, err := l.w.damageOf(l.group)
+	return d.index, err
+}
+
+func (w *WAL) damageOf(group uint32) (groupDamage, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return *w.damageOfLocked(group), w.damageLocked()
 }
 
 func (w *WAL) damageLocked() error {
