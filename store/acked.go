@@ -1,41 +1,39 @@
 package store
 
 import (
-	"context"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/quorate/quorate/internal/retry"
 )
+
+// askedWithin is the round trip from which Acked relies on a replica's flow instead of asking it.
+const askedWithin = 10 * time.Millisecond
 
 // Acked asks the other replicas of the group, learners included, how far they
 // are and returns how many have applied the entry at index, which they therefore
 // have on stable storage. Those that don't answer in time don't count.
+//
+// It does not wait for a distant replica, which would delay the count of the near ones. A later call
+// finds that replica's answer.
 func (r *Replica) Acked(index uint64) int {
 	flows := map[raft.ServerID]*flow{}
 	r.eachFlow(func(f *flow) { flows[f.id] = f })
 	members := r.members()
-	answers, asked := make(chan bool, len(members)), 0
-	// A distant replica would need two questions, because the first one overtakes the commit index.
-	var distant []*flow
-	var longest time.Duration
+	answers, asked, n := make(chan bool, len(members)), 0, 0
 	for _, s := range members {
-		if s.ID == r.id || !r.serves(s) {
-			continue
-		}
-		if f, trip := flows[s.ID], r.distanceTo(s.ID, s.Address); f != nil && trip >= askedWithin {
+		switch f := flows[s.ID]; {
+		case s.ID == r.id || !r.serves(s):
+		case f == nil || r.distanceTo(s.ID, s.Address) < askedWithin:
+			asked++
+			r.trans.AskStatus(s.ID, s.Address, r.opt.Timeout, func(st Status, err error) {
+				answers <- err == nil && st.Applied >= index
+			})
+		case f.committed.Load() < index:
 			f.reportCommit(index)
-			distant, longest = append(distant, f), max(longest, trip)
-			continue
+		case !f.failed.Load():
+			n++
 		}
-		asked++
-		r.trans.AskStatus(s.ID, s.Address, r.opt.Timeout, func(st Status, err error) {
-			answers <- err == nil && st.Applied >= index
-		})
 	}
-	deadline, n := time.Now().Add(max(r.opt.Timeout, 2*longest)), 0
 	for range asked {
 		select {
 		case has := <-answers:
@@ -46,17 +44,5 @@ func (r *Replica) Acked(index uint64) int {
 			return n
 		}
 	}
-	pending := func(f *flow) bool { return f.committed.Load() < index && !f.failed.Load() }
-	for slices.ContainsFunc(distant, pending) && time.Now().Before(deadline) &&
-		retry.SleepOrStop(context.Background(), r.stop, time.Millisecond) {
-	}
-	for _, f := range distant {
-		if f.committed.Load() >= index && !f.failed.Load() {
-			n++
-		}
-	}
 	return n
 }
-
-// askedWithin is the round trip from which Acked waits for a flow instead of asking.
-const askedWithin = 10 * time.Millisecond

@@ -233,6 +233,9 @@ func (f *flow) reports(q *flowRequest) bool {
 func (f *flow) finish(q *flowRequest, err error) {
 	q.err, q.took = err, time.Since(q.sent)
 	f.leader.noteAnswer(f.id, &q.args, &q.resp, err)
+	if err == nil && q.resp.Success { // The library may not call again for a while. A race only delays WAIT.
+		f.committed.Store(max(f.committed.Load(), q.args.LeaderCommitIndex))
+	}
 	if f.release(q); err == nil { // After a failure, the transport may still be using the entries.
 		q.args.Entries = nil
 	}

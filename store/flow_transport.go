@@ -58,7 +58,6 @@ func (t flowTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, 
 				args.Entries = []*raft.Log{{Index: q.end.index, Term: q.end.term}}
 			}
 			f.noteStored(q.end.index)
-			f.committed.Store(q.args.LeaderCommitIndex)
 			return nil
 		case q.err != nil && args.PrevLogEntry > 0:
 			f.rewind(unreachable)

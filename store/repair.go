@@ -53,7 +53,8 @@ func (r *Replica) repairLoop(stop <-chan struct{}, save func() error) {
 		case <-inSnapshot:
 			if snapshots.newestIsDamaged() {
 				r.repair(stop, ErrSnapshotChecksum, func() (bool, error) {
-					err := r.saveAnew(save)
+					r.advance() // After a restart, the library takes no snapshot until it has applied an entry.
+					err := save()
 					return !snapshots.newestIsDamaged(), err
 				})
 			}
@@ -84,14 +85,12 @@ func (r *Replica) repair(stop <-chan struct{}, damage error, step func() (done b
 	}
 }
 
-// saveAnew takes a snapshot. A leader first adds an entry, because the library takes none without one.
-func (r *Replica) saveAnew(save func() error) error {
-	if r.Leading() {
-		if err := r.within(context.Background(), r.barrier); err != nil {
-			return err
-		}
+// advance makes a leader add an entry, unless one is waiting for a majority. That majority may need the
+// repair first, so it does not wait.
+func (r *Replica) advance() {
+	if r.Leading() && r.raft.CommitIndex() == r.raft.LastIndex() {
+		r.Spread()
 	}
-	return save()
 }
 
 // repairLog takes one step towards a log without the damage that was found at the given time.
@@ -104,14 +103,21 @@ func (r *Replica) repairLog(log *wal.Log, save func() error, found time.Time) (d
 	if err != nil {
 		return false, err
 	}
-	// The entry at which the snapshot ends must stay: a witness needs its term, and the log an end.
+	var covered uint64
+	if len(all) > 0 {
+		covered = all[0].Index
+	}
 	switch {
-	case len(all) > 0 && index < all[0].Index:
-		return false, r.logs.DeleteRange(0, index)
-	case save == nil, !r.hasApplied(index) && time.Since(found) > appliedWithin:
+	case save == nil && index >= covered, // A witness also needs the entry at which its snapshot ends.
+		!r.hasApplied(index) && time.Since(found) > appliedWithin:
 		return false, fmt.Errorf("%w; %w", damage, errNoIntactCopy)
-	case r.hasApplied(index) && (r.Leading() || r.raft.AppliedIndex() > index):
-		return false, r.saveAnew(save)
+	case index == r.raft.LastIndex(): // The log must keep an end.
+		r.advance()
+	case index <= covered:
+		return false, r.logs.DeleteRange(0, index)
+	case r.hasApplied(index):
+		r.advance() // The library ignores some entries, such as the first of a term, until a later one.
+		return false, save()
 	}
 	return false, nil
 }

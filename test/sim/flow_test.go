@@ -44,9 +44,10 @@ func TestFarFollowerKeepsUp(t *testing.T) {
 			for i := range writes {
 				last = s.write("key", strconv.Itoa(i))
 			}
-			began := time.Now()
-			if n := s.shard.Acked(last); n < 1 || s.shard.Acked(last) != 2 || time.Since(began) > 2*farTrip {
-				t.Errorf("after %d writes, %d replicas have the last one within %v", writes, n, time.Since(began))
+			for began := time.Now(); s.shard.Acked(last) < 2; time.Sleep(farTrip / 20) {
+				if time.Since(began) > farTrip*3/2 {
+					t.Fatalf("after %d writes, a replica still lacks the last one", writes)
+				}
 			}
 		}
 	})

@@ -54,7 +54,10 @@ func TestPrimaryRepairsItsFiles(t *testing.T) {
 					e2e.Text(t, addr, "BGREWRITEAOF")
 				}
 				damageBalance(t, c.Node(primary), pattern)
-				e2e.Must(t, errors.Join(c.Restart(replica), c.WaitReady(t.Context())))
+				// The repair must not need a majority, because the majority needs the repair.
+				e2e.Must(t, errors.Join(c.Restart(replica), c.Kill((primary+2)%3)))
+				e2e.AwaitText(t, addr, "SET", "filler", "x")
+				e2e.Must(t, errors.Join(c.Restart((primary+2)%3), c.WaitReady(t.Context())))
 				e2e.Eventually(t, "the primary has repaired its file", func() error {
 					if !strings.Contains(c.Node(primary).LogTail(1000), "the damaged file has been replaced") {
 						return errors.New("its log does not say so")
