@@ -182,7 +182,7 @@ func TestWaitRenewedAfterSnapshot(t *testing.T) {
 		}
 		c.members[follower].stalled.Store(1)
 		time.Sleep(time.Minute) // The primary keeps its log for a replica that has advanced more recently.
-		for range 600 { // Far more than the 16 MiB that the log keeps after a snapshot.
+		for range 600 {         // Far more than the 16 MiB that the log keeps after a snapshot.
 			<-c.later(primary, "SET k "+strings.Repeat("x", 64<<10))
 			time.Sleep(15 * time.Millisecond)
 		}
