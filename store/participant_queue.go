@@ -39,8 +39,8 @@ type queueForKeys struct {
 
 // queuePosition describes how a request waits for keys.
 type queuePosition struct {
-	since time.Time // when it began to wait; zero if it has not waited
-	stuck time.Time // when it was first found waiting for a stuck lock; zero if it is not
+	since time.Time    // when it began to wait; zero if it has not waited
+	clock RunningClock // moves since forward by the time for which the process was frozen
 
 	always bool            // it never waits
 	locks  bool            // it will lock the keys
@@ -53,6 +53,15 @@ type queuePosition struct {
 	// this index, because transactions that were acknowledged before it arrived may have created
 	// keys. It is 0 if the request names its keys or has not been examined yet.
 	seen uint64
+}
+
+// waited returns how long the request has waited. A primary that was frozen thus has time to learn that
+// it was replaced, before it fails the request.
+func (p *queuePosition) waited() time.Duration {
+	now := time.Now()
+	_, frozen := p.clock.Passed(now)
+	p.since = p.since.Add(frozen)
+	return now.Sub(p.since)
 }
 
 // always reports whether the request bypasses all waiting and limits.
@@ -348,12 +357,9 @@ func (t *turns) next(q *request) error {
 	case p.ctx != nil && p.ctx.Err() != nil:
 		return p.ctx.Err()
 	case p.since.IsZero():
-		p.since = time.Now()
-	case lock == 0 || time.Since(p.since) <= t.l.waitLimit || t.l.age(lock) <= t.l.waitLimit || t.l.progresses(lock):
-		p.stuck = time.Time{}
-	case p.stuck.IsZero(): // If the process was frozen, it now has time to learn that it was replaced.
-		p.stuck = time.Now()
-	case time.Since(p.stuck) > t.l.waitLimit/10:
+		p.since, p.clock.Longest = time.Now(), tickEvery/2
+		p.waited()
+	case p.waited() > t.l.waitLimit && lock != 0 && t.l.age(lock) > t.l.waitLimit && !t.l.progresses(lock):
 		return ErrLent
 	}
 	return errWaits
