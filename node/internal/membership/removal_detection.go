@@ -26,10 +26,18 @@ func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
 }
 
 // isGone reports whether a node has left for good. One that another has replaced at its address keeps its
-// votes until that node has caught up. If it returns before then, it can still complete a majority.
+// votes until that node has caught up. If it returns before then, it is needed as long as another voter
+// is missing.
 func (rm *Removal) isGone(m *slots.Map, id string) bool {
-	c := rm.n.Control()
-	return slices.Contains(m.Gone, id) && (c == nil || !slices.Contains(core.VoterIDs(c.Members()), id))
+	if !slices.Contains(m.Gone, id) {
+		return false
+	}
+	var voters []string
+	if c := rm.n.Control(); c != nil {
+		voters = core.VoterIDs(c.Members())
+	}
+	missing := func(other string) bool { return other != id && other != rm.n.ID() && !rm.n.Mux.Up(other) }
+	return !slices.Contains(voters, id) || len(voters) > 2 && !slices.ContainsFunc(voters, missing)
 }
 
 // Removed reports whether this node was removed from its cluster.
