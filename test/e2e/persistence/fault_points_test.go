@@ -95,7 +95,8 @@ func TestKillAtPoints(t *testing.T) {
 				plan(t, c, node, what)
 				strikes(t, c, node, what)
 			}
-			if tail := c.Node(node).LogTail(3); !strings.Contains(tail, "fault: killed at "+point) {
+			tail := c.Node(node).LogTail(200) // Other goroutines can log until the process ends.
+			if tail = tail[max(strings.LastIndex(tail, ": starting: "), 0):]; !strings.Contains(tail, "fault: killed at "+point) {
 				t.Fatalf("%s: the node has ended otherwise:\n%s", what, c.Node(node).LogTail(10))
 			}
 			hit++
