@@ -72,6 +72,7 @@ func (m placer) wanted(g *Group, replicas int) []string {
 				compareBool(zones[a.Zone], zones[b.Zone]),
 				cmp.Compare(m.affinity(g, b), m.affinity(g, a)),
 				compareBool(!slices.Contains(g.Members, a.ID), !slices.Contains(g.Members, b.ID)),
+				compareBool(a.Failed, b.Failed),
 				cmp.Compare(load[a.ID], load[b.ID]),
 				cmp.Compare(a.ID, b.ID))
 		})
@@ -239,7 +240,8 @@ func spread(counts map[string]int) int {
 }
 
 // balanceReplicas returns a change that moves a replica to a node with at least two replicas fewer,
-// or nil. It never reduces the number of a shard's zones.
+// or nil. It never reduces the number of a shard's zones. If a member is down, that member gives up
+// its replica instead, so that the copy restores the shard's redundancy.
 func (m placer) balanceReplicas() *Members {
 	load, nodes := m.load(), m.NodeIDs()
 	least := len(m.Groups)
@@ -250,6 +252,10 @@ func (m placer) balanceReplicas() *Members {
 	most := 1
 	for _, id := range m.movable() {
 		g := m.Groups[id]
+		down := slices.IndexFunc(g.Members, func(id string) bool { return m.Nodes[id] != nil && m.Nodes[id].Failed })
+		if down >= 0 && g.Members[down] == g.Preferred {
+			continue // It keeps its replica until it is lost, and the shard needs the others.
+		}
 		for i, from := range g.Members {
 			if old := m.Nodes[from]; from == g.Preferred || old == nil || old.Failed || m.affinity(g, old) > 0 || load[from]-least <= most {
 				continue
@@ -260,7 +266,11 @@ func (m placer) balanceReplicas() *Members {
 					continue
 				}
 				nodes := slices.Clone(g.Members)
-				nodes[i] = to
+				if down >= 0 {
+					nodes[down] = to
+				} else {
+					nodes[i] = to
+				}
 				if m.zones(nodes) >= m.zones(g.Members) {
 					best, most = &Members{Group: id, Nodes: nodes}, load[from]-load[to]
 				}

@@ -241,6 +241,29 @@ func TestPlaceStays(t *testing.T) {
 	}
 }
 
+// TestNewNodeTakesPlaceOfFailed adds a node while one of three is down, but not yet lost.
+func TestNewNodeTakesPlaceOfFailed(t *testing.T) {
+	for _, shards := range []int{3, 12} {
+		all := nodes(4)
+		m, err := Found("c", all[:3], shards)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := &placement{t: t, m: m}
+		p.change(Change{Failed: &Failed{all[2].ID, true}})
+		p.change(Change{Join: all[3]})
+		p.settle()
+		for id, g := range p.m.Groups {
+			if slices.Contains(g.Members, all[2].ID) && slices.Contains(g.Members, all[3].ID) {
+				t.Errorf("shard %d of %d has lost a live replica to the new node", id, shards)
+			}
+		}
+		if p.m.Holds(all[3].ID) == 0 {
+			t.Errorf("the new node has none of %d shards", shards)
+		}
+	}
+}
+
 // TestZoneLost: with three zones the loss of one takes one replica of each group.
 func TestZoneLost(t *testing.T) {
 	all := nodes(9)
