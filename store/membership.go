@@ -21,6 +21,13 @@ func (r *Replica) members() []raft.Server { return raftaccess.LatestConfiguratio
 // Members returns the replicas of the group, newest configuration.
 func (r *Replica) Members() []raft.Server { return r.members() }
 
+// MayCountOn reports whether a replica is a member, or would be one again if this leader were lost
+// before its removal is committed.
+func (r *Replica) MayCountOn(id string) bool {
+	is := func(s raft.Server) bool { return string(s.ID) == id }
+	return slices.ContainsFunc(r.members(), is) || slices.ContainsFunc(r.commits.get().Servers, is)
+}
+
 // changeTimeout bounds the wait for one change of membership. It is short, as one goroutine looks after
 // the members of all groups; a change that takes longer goes on without it.
 const changeTimeout = time.Second
@@ -54,7 +61,15 @@ func (r *Replica) Demote(id string) error {
 }
 
 // Remove takes a replica out of the group. Its ID must never come back.
+//
+// A leader with only one other voter hands over its role instead of removing itself. If it crashed before
+// that voter had the entry, it could neither be elected nor vote for the shorter log.
 func (r *Replica) Remove(id string) error {
+	if others, _ := r.voters(); id == string(r.id) && len(others) == 1 {
+		ctx, cancel := context.WithTimeout(context.Background(), changeTimeout)
+		defer cancel()
+		return errors.Join(ErrNotLeader, r.HandOver(ctx))
+	}
 	return r.change(func() raft.IndexFuture { return r.raft.RemoveServer(raft.ServerID(id), 0, changeTimeout) })
 }
 

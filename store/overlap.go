@@ -100,6 +100,10 @@ func (o *overlapLog) store(logs []*raft.Log) error {
 		if last := logs[len(logs)-1]; err == nil && last.Type == raft.LogNoop && o.began != nil {
 			o.began(last)
 		}
+		// A leader's library adopts a configuration even if it was not stored. Only a restart undoes that.
+		if w, ok := o.LogStore.(watchedLog); ok && logs[0].Type == raft.LogConfiguration && o.leads() {
+			w.mustStore(err)
+		}
 		return err
 	}
 	done := make(chan struct{})

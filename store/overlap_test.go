@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/store/wal"
 )
 
 // heldLog is a log store whose writes wait to be let through, or to fail.
@@ -311,4 +312,17 @@ func TestUnwrittenIsNotApplied(t *testing.T) {
 	log.Unlock()
 	must(t, <-written)
 	must(t, g.AwaitApplied(next, 10*time.Second))
+}
+
+// TestUnstoredConfigurationIsFatal fills the log's reserve. The library ignores that error at a leader.
+func TestUnstoredConfigurationIsFatal(t *testing.T) {
+	for _, leads := range []bool{false, true} {
+		h, o := newHeldLog(&leads)
+		fatal := false
+		o.logCache = newLogCache(watchedLog{h, &Disk{pending: map[*operation]struct{}{}, fatal: func(error) { fatal = true }}}, 1<<20)
+		go func() { <-h.writes <- wal.ErrNoRoom }() // The write below waits for it.
+		if err := o.StoreLogs(entry(1, raft.LogConfiguration, "x")); err == nil || fatal != leads {
+			t.Errorf("leads: %t, error: %v, fatal: %t", leads, err, fatal)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"slices"
 	"testing"
@@ -212,5 +213,26 @@ func TestConfirmAfterClose(t *testing.T) {
 		}
 	case <-time.After(10 * time.Second):
 		t.Error("it waits for ever")
+	}
+}
+
+// TestRemovalCountsOnceCommitted removes one replica with a majority, and one without.
+func TestRemovalCountsOnceCommitted(t *testing.T) {
+	all := openReplicas(t, 4, slowFSM{})
+	leader, first, second := all[0], string(all[1].id), string(all[2].id)
+	must(t, leader.Remove(first))
+	waitUntil(t, "the removal is final", func() bool { return !leader.MayCountOn(first) })
+	must(t, all[2].Close())
+	must(t, all[3].Close())
+	if err := leader.Remove(second); err == nil || !leader.MayCountOn(second) {
+		t.Errorf("the removal returns %v, and the replica is needed: %t", err, leader.MayCountOn(second))
+	}
+}
+
+// TestLeaderOfTwoDoesNotRemoveItself checks that it leaves this to the other voter.
+func TestLeaderOfTwoDoesNotRemoveItself(t *testing.T) {
+	leader := openReplicas(t, 2, slowFSM{})[0]
+	if err := leader.Remove(leader.Self()); !errors.Is(err, ErrNotLeader) || len(leader.Members()) != 2 {
+		t.Errorf("the removal returns %v, and leaves %v", err, leader.Members())
 	}
 }

@@ -95,7 +95,7 @@ func (rm *Removal) serveMember(from string, req, dst []byte) []byte {
 	if r == nil || r.Serving() == 0 {
 		return dst
 	}
-	if slices.ContainsFunc(r.Members(), func(s raft.Server) bool { return string(s.ID) == slots.ServerID(from, life) }) {
+	if r.MayCountOn(slots.ServerID(from, life)) {
 		return append(dst, 1)
 	}
 	return append(dst, 0)
