@@ -23,11 +23,12 @@ type link struct {
 	m    *Mux
 	addr string
 
-	conn    atomic.Pointer[outgoing]  // nil if not connected
-	dropped atomic.Bool               // see Dropped
-	dialing atomic.Pointer[time.Time] // see dialNetwork
-	refused atomic.Pointer[time.Time] // see Refused
-	idle    int                       // guarded by m.mu: monitor ticks without use
+	conn     atomic.Pointer[outgoing]  // nil if not connected
+	dropped  atomic.Bool               // see Dropped
+	reported atomic.Int64              // when the other node was last told of a failure to connect (monotonic)
+	dialing  atomic.Pointer[time.Time] // see dialNetwork
+	refused  atomic.Pointer[time.Time] // see Refused
+	idle     int                       // guarded by m.mu: monitor ticks without use
 
 	mu      sync.Mutex
 	attempt *attempt      // a dial in progress

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/store/fault"
 )
 
@@ -161,7 +162,9 @@ func (c *outgoing) is(nodeID string) error {
 func (l *link) connected(nodeID string, limit time.Duration, stop, cancel <-chan struct{}) (*outgoing, error) {
 	c, err := l.get(limit, stop, cancel)
 	if err != nil {
-		if l.dropped.Load() && errors.Is(err, ErrTimeout) {
+		// The node may be running behind a firewall. Few reports suffice, and it may not be reading them.
+		if !errors.Is(err, context.Canceled) && monotonic.Since(l.reported.Load()) >= time.Second {
+			l.reported.Store(monotonic.Now())
 			l.m.reportStuck(nodeID)
 		}
 		return nil, err

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
@@ -25,7 +27,7 @@ import (
 
 // HandleStall is called repeatedly while a group that this node leads lags. It does not block.
 func (ld *Leadership) HandleStall(r *store.Replica) {
-	ld.resignIfUnfit(r, func() bool { return r.Lag() >= trialTime/slowerBy })
+	ld.resignIfUnfit(r, false)
 }
 
 // stuckReports is an unbroken series of reports in which other nodes say that their requests to
@@ -49,14 +51,15 @@ func (ld *Leadership) handleStuck() {
 	const overhead = 3 * trialTime // For the first report, the trial, and the followers to notice.
 	if (ld.n.FastFailover() || now.Sub(series.first) >= ld.n.SilenceTimeout()-overhead) && !ld.comparing.Load() {
 		for _, r := range ld.ledBy(ld.n.ID()) {
-			ld.resignIfUnfit(r, func() bool { return true })
+			ld.resignIfUnfit(r, true)
 		}
 	}
 }
 
 // resignIfUnfit starts the trials for a group, unless some are running. It uses neither the reconcile
-// loop nor Core.Spawn, both of which may be waiting for the disk.
-func (ld *Leadership) resignIfUnfit(r *store.Replica, stillStalled func() bool) {
+// loop nor Core.Spawn, both of which may be waiting for the disk. reported is set if the cause is another
+// node's report, and not the group's lag.
+func (ld *Leadership) resignIfUnfit(r *store.Replica, reported bool) {
 	t := trialFor(r)
 	if len(t.without(ld.n.ID()).Voters) < t.Majority || !ld.n.Level().Has(rules.FastFailover) || ld.comparing.Swap(true) {
 		return
@@ -64,7 +67,11 @@ func (ld *Leadership) resignIfUnfit(r *store.Replica, stillStalled func() bool) 
 	go func() { // Every wait is bounded, and ends at shutdown.
 		defer ld.comparing.Store(false)
 		began := time.Now()
-		if fitter := ld.fitterNodes(t); fitter != nil && stillStalled() {
+		fitter := ld.fitterNodes(t)
+		if fitter == nil && reported {
+			fitter = ld.lockedOut(t.without(ld.n.ID()))
+		}
+		if fitter != nil && (reported || r.Lag() >= trialTime/slowerBy) {
 			ld.resignFor(fitter)
 			return
 		}
@@ -120,6 +127,28 @@ func (ld *Leadership) fitterNodes(t trial) []string {
 	return nil
 }
 
+// lockedOut returns a majority that works without this node and cannot connect to it, or nil. This node's
+// own trial passes then, because it only dials out.
+func (ld *Leadership) lockedOut(others trial) []string {
+	for range 3 { // A busy node can miss one request.
+		var failing atomic.Int32
+		shardrpc.Each(len(others.Voters), func(i int) {
+			ctx, cancel := context.WithTimeout(context.Background(), trialTime)
+			defer cancel()
+			if to := ld.n.Map().Nodes[others.Voters[i]]; to != nil {
+				b, err := ld.n.Mux.Call(ctx, to.ID, to.PeerAddr(), core.SvcReaches, []byte(ld.n.ID()))
+				if err == nil && len(b) == 1 && b[0] == 0 {
+					failing.Add(1)
+				}
+			}
+		})
+		if int(failing.Load()) < others.Majority || !ld.n.Sleep(context.Background(), trialTime/4) {
+			return nil
+		}
+	}
+	return ld.passingMajority(others).nodes
+}
+
 // majorityResult is the outcome of a trial at several nodes.
 type majorityResult struct {
 	nodes   []string // Those that have passed.
@@ -166,7 +195,7 @@ func (ld *Leadership) resignFor(fitter []string) {
 	}
 	if groups != nil {
 		ld.n.Log.Warn("resigned as leader because this node cannot commit entries in time, "+
-			"while the others can: check its disk and its network, including the MTU", "groups", groups)
+			"while the others can: check its disk and its network, including the MTU and the firewall", "groups", groups)
 	}
 }
 

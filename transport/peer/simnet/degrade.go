@@ -27,6 +27,11 @@ func (n *Net) StallAbove(from, to string, size int) {
 	n.change(from, to, func(l *link) { l.largest = size })
 }
 
+// Firewall refuses the new connections that one host dials to another. It can still answer on others.
+func (n *Net) Firewall(from, to string, on bool) {
+	n.change(from, to, func(l *link) { l.firewall = on })
+}
+
 // SetBuffer sets how many bytes a connection accepts before its writer has to wait.
 func (n *Net) SetBuffer(from, to string, size int) {
 	n.change(from, to, func(l *link) { l.buffer = size })

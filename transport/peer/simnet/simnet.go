@@ -33,6 +33,7 @@ type Net struct {
 // link is one direction between two hosts. Guarded by Net.mu.
 type link struct {
 	cut           bool
+	firewall      bool // see Firewall
 	delay, jitter time.Duration
 	rate          int          // bytes per second and connection; 0: no limit
 	uplink        *time.Time   // when the shared queue is empty; nil: see SetBandwidth
@@ -236,7 +237,7 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if target := n.hosts[host]; target != nil {
 		l = target.listeners[port]
 	}
-	if l == nil || len(l.queue) >= backlog {
+	if l == nil || len(l.queue) >= backlog || n.linkLocked(h.name, host).firewall {
 		return nil, &net.OpError{Op: "dial", Net: "sim", Addr: address{host, port}, Err: syscall.ECONNREFUSED}
 	}
 	here, there := n.connectLocked(address{h.name, h.freePortLocked()}, l.addr)
