@@ -51,6 +51,7 @@ func (t flowTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, 
 		f.failed.Store(q.err != nil)
 		if q.err == nil {
 			*resp = q.resp
+			t.noticeLoss(f, resp)
 		}
 		switch {
 		case q.err == nil && resp.Success && resp.Term <= args.Term:
@@ -69,6 +70,16 @@ func (t flowTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, 
 		if q.err == nil && !noRoom || args.PrevLogEntry == 0 || q.done == nil && !t.again(id, args.Term) {
 			return q.err
 		}
+	}
+}
+
+// noticeLoss warns if a follower's log ends before an entry that it has acknowledged in this term.
+func (t flowTransport) noticeLoss(f *flow, resp *raft.AppendEntriesResponse) {
+	if had := f.stored.Load(); !resp.Success && resp.Term == f.head.Term && resp.LastLog < had {
+		f.stored.Store(resp.LastLog)
+		t.r.log.Warn("a replica has lost entries that it had acknowledged, and gets them again: unless its log "+
+			"was damaged or is not synced, it was started from an old copy of its directory, which can lose writes",
+			"replica", f.id, "acknowledged", had, "has", resp.LastLog)
 	}
 }
 
