@@ -53,7 +53,11 @@ func replicaFigures(id uint32, r *store.Replica) groupFigures {
 	if r.Leading() {
 		f.LastContact = time.Time{} // with the leader before it
 	}
-	return groupFigures{id: id, machineIndex: f.AppliedIndex, GroupFigures: metrics.GroupFigures{
+	var lag time.Duration
+	for _, one := range r.FollowerLags() {
+		lag = max(lag, one)
+	}
+	return groupFigures{id: id, machineIndex: f.AppliedIndex, GroupFigures: metrics.GroupFigures{ReplicaLag: lag,
 		Group: strconv.FormatUint(uint64(id), 10), State: f.State, Term: f.Term, LastIndex: f.LastIndex,
 		CommitIndex: f.CommitIndex, AppliedIndex: f.AppliedIndex, Serving: r.Serving() != 0, LastContact: f.LastContact}}
 }

@@ -37,7 +37,8 @@ type GroupFigures struct {
 	Term, LastIndex, CommitIndex, AppliedIndex uint64
 	LogBytes, Keys                             float64
 	Serving                                    bool
-	LastContact                                time.Time // of a follower with its leader; zero: none yet
+	LastContact                                time.Time     // of a follower with its leader; zero: none yet
+	ReplicaLag                                 time.Duration // At the leader, that of its slowest follower.
 }
 
 // ServerFigures are the figures of the process at one moment.

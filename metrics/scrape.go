@@ -30,6 +30,7 @@ var (
 	descLog     = groupDesc("log_bytes", "Size of the Raft log entries written since the last snapshot, in bytes.")
 	descKeys    = groupDesc("keys", "Number of keys in this node's replica of the shard.")
 	descContact = groupDesc("last_contact_seconds", "Time since this replica last heard from the shard's primary.")
+	descLag     = groupDesc("replica_lag_seconds", "At the shard's primary, how long its slowest replica takes to store a write.")
 
 	descClients  = serverDesc("clients", "Connected clients.")
 	descTotal    = serverDesc("clients_total", "Client connections since the server started.")
@@ -100,6 +101,9 @@ func (s *scrape) Collect(out chan<- prometheus.Metric) {
 		gauge(descApplied, float64(g.AppliedIndex), g.Group)
 		gauge(descLog, g.LogBytes, g.Group)
 		gauge(descKeys, g.Keys, g.Group)
+		if g.Serving {
+			gauge(descLag, g.ReplicaLag.Seconds(), g.Group)
+		}
 		if !g.LastContact.IsZero() {
 			gauge(descContact, time.Since(g.LastContact).Seconds(), g.Group)
 		}

@@ -111,6 +111,16 @@ func (r *Replica) FollowerLags() map[string]time.Duration {
 	return lags
 }
 
+// SlowFollowers returns the members that store this leader's entries more slowly than they are written.
+func (r *Replica) SlowFollowers() (ids []raft.ServerID) {
+	r.eachFlow(func(f *flow) {
+		if f.lag.grows() && !f.failed.Load() {
+			ids = append(ids, f.id)
+		}
+	})
+	return ids
+}
+
 const (
 	// advancesWithin is how recently a follower must have stored an entry for the log to be kept.
 	advancesWithin = time.Minute

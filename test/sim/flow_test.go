@@ -73,6 +73,25 @@ func TestFollowerLagOnSlowLink(t *testing.T) {
 	})
 }
 
+// TestStatusNamesSlowLink keeps writing at half of a follower's bandwidth, and then at twice that bandwidth.
+func TestStatusNamesSlowLink(t *testing.T) {
+	withFarFollower(t, func(t *testing.T, s *distantServer) {
+		const rate = 1 << 18
+		s.net.SetBandwidth(s.members[s.leader].name, s.members[s.follower].name, rate)
+		for _, size := range []int{rate / 8, rate / 2} {
+			for i := range 100 {
+				s.write("key", strings.Repeat("x", size))
+				time.Sleep(time.Second / 4)
+				reason := s.nodeAt(s.leader).Placement.Redundancy().Reason
+				if i > 60 && strings.Contains(reason, "too slow for the writes") != (size == rate/2) {
+					t.Fatalf("at %d bytes per second, the status is %q", 4*size, reason)
+				}
+			}
+		}
+		s.wait("the cluster is complete", time.Minute, s.complete)
+	})
+}
+
 // TestCompactionKeepsLogOfSlowFollower takes a snapshot while a follower is further behind than the log
 // that is usually kept.
 func TestCompactionKeepsLogOfSlowFollower(t *testing.T) {

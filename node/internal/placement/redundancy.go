@@ -239,7 +239,8 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 		// Bounded by the request timeouts and awaited below.
 		wg.Go(func() {
 			members := r.Members()
-			g := groupReport{Group: id, Term: term, Lacks: lacks(m, members, r.LastStatuses(), nodes, voters, term, before),
+			lacking := cmp.Or(tooSlow(m, r), lacks(m, members, r.LastStatuses(), nodes, voters, term, before))
+			g := groupReport{Group: id, Term: term, Lacks: lacking,
 				Moving: nextMemberStep(members, membersOf(m, nodes), voters).do != nothing}
 			wanted := idSet(nodes)
 			for _, s := range members {
@@ -264,6 +265,16 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 	// Keep reports comparable.
 	slices.SortFunc(report.Groups, func(a, b groupReport) int { return cmp.Compare(a.Group, b.Group) })
 	return report
+}
+
+// tooSlow describes a follower that will not catch up at the current rate of writes, or returns "".
+func tooSlow(m *slots.Map, r *store.Replica) string {
+	for _, id := range r.SlowFollowers() {
+		if node := m.Nodes[slots.NodeOf(string(id))]; node != nil {
+			return node.Addr() + " is falling behind: its link or its disk is too slow for the writes"
+		}
+	}
+	return ""
 }
 
 // lacks describes what a group is missing, or returns "". A complete group has the given number of
