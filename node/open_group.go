@@ -153,6 +153,9 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 	}
 	o.Replica.Witness, o.Replica.Lease, o.Replica.Clock = n.Placement.IsWitness, n.Reads.LeaseDuration, n.core.Options.Clock
 	o.Replica.Absent = func(id string) bool { return n.Forwarder.Leaves(id) || !n.core.Mux.Up(id) }
+	if group == core.PlainGroup {
+		o.Replica.PrepareTransfer = func(ctx context.Context) func(bool) { return n.Forwarder.PrepareTransfer(ctx) }
+	}
 	o.Replica.Successor = func(id raft.ServerID) bool {
 		return n.Leadership.IsSuccessor(group, string(id)) && !n.Health.DiskFull(slots.NodeOf(string(id)))
 	}

@@ -38,6 +38,7 @@ func (s *server) clientOptions() transport.Options {
 		LazySync: func() bool { return cfg.Current().LazySync() },
 		NotSaved: adm.RDB.NotSaved, Flushed: adm.RDB.Flushed, MigrateSlot: adm.Cluster().MigrateSlot, ClusterDown: adm.Cluster().ClusterDown,
 		FirstID: n.Forwarder.FirstClient(), Spread: s.spread, SpreadShard: n.PubSub.SpreadShard, Hears: n.PubSub.HearsSlot, StillHears: n.PubSub.StillHears, Reader: n.Reads.NoteReader,
+		Writes:       n.Forwarder,
 		InRegions:    func() bool { return s.regions.Sessions() != nil },
 		SharesWrites: func() bool { return s.regions.SharesWrites() },
 		AnswerRegion: func(request []byte) []byte { return s.regions.AnswerNode(request) },

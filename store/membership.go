@@ -137,6 +137,10 @@ func (r *Replica) Transfer(ctx context.Context, id, addr string) error {
 	if err := r.caughtUp(ctx, id, addr); err != nil {
 		return err
 	}
+	if r.opt.PrepareTransfer != nil && r.Leading() {
+		done := r.opt.PrepareTransfer(ctx)
+		defer func() { done(!r.Leading()) }()
+	}
 	defer r.giveUpLease()()
 	err := r.within(ctx, func() error {
 		return r.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(addr)).Error()

@@ -65,6 +65,8 @@ type ReplicaOptions struct {
 	// Absent, if set, reports whether a node is disconnected or about to stop. Restarting, if set,
 	// reports whether it is worth waiting for its process. See absent.go.
 	Absent, Restarting func(node string) bool
+	// PrepareTransfer, if set, is called before this leader hands over its role, and done afterwards.
+	PrepareTransfer func(ctx context.Context) (done func(moved bool))
 	// CacheBytes bounds the entries kept in memory; the default is 4 MiB.
 	CacheBytes int
 

@@ -118,7 +118,13 @@ func (s *Session) flush() {
 			b.drop(len(b.unit.Ops))
 			return
 		}
-		s.runUnit()
+		if !b.unit.Writes() {
+			s.runUnit()
+		} else if !s.runWrites() {
+			s.killed.Store(true)
+			b.drop(len(b.unit.Ops))
+			return
+		}
 		if written.IsZero() {
 			written = s.used
 		}

@@ -25,8 +25,10 @@ const (
 func (s *Server) runJanitor() {
 	defer s.wg.Done()
 	for {
+		s.freezes.sleep()
 		select {
 		case now := <-ticks.After(janitorEvery):
+			s.freezes.wake()
 			if !s.untidy.Load() {
 				s.tidy(now)
 			}
@@ -37,6 +39,7 @@ func (s *Server) runJanitor() {
 			s.showPing(now, time.Duration(s.opts.Limits.ReplicaPing.Load())*time.Second)
 			s.dropLost()
 		case <-s.recheck:
+			s.freezes.wake()
 			s.dropLost()
 		case <-s.done:
 			return

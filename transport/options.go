@@ -110,6 +110,9 @@ type Options struct {
 	// StillHears is like Hears for the subscriptions that clients have already; nil: as Hears.
 	StillHears func(slot int) bool
 
+	// Writes, if set, can hold the writes of all clients.
+	Writes WriteGate
+
 	// Standing returns whether this server is a replica in its clients' eyes; nil: it never is. It is called for each command.
 	Role func() Role
 

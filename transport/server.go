@@ -56,7 +56,8 @@ type Server struct {
 	feeds       feeds
 	handshakes  handshakes
 	maintenance maintenance
-	untidy      atomic.Bool   // DEBUG PAUSE-CRON
+	untidy      atomic.Bool // DEBUG PAUSE-CRON
+	freezes     freezes
 	recheck     chan struct{} // capacity 1: slots may have left this node
 	closing     atomic.Bool
 	cutoff      atomic.Bool    // sessions begin no more commands; see drain.go

@@ -2,102 +2,112 @@ package forward
 
 import (
 	"context"
+	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/internal/retry"
-	"github.com/quorate/quorate/store"
 )
 
-// This file delays writes after a change of primary, so that Sentinel clients do not execute them
-// twice.
+// This file holds clients' writes during a change of the first shard's primary, which is the node that
+// Sentinels announce as the master of the whole server.
 //
 // When a Sentinel announces a new master, its clients close their connections and resend unanswered
-// commands there. If the former primary kept forwarding their writes, one would always be in flight
-// at that point, and would run twice. It therefore holds writes until the announcement has spread,
-// and drops those whose client has disconnected. All of its clients are delayed, because it cannot
+// commands there. A write that has run but is unanswered at that moment runs twice. Before a planned
+// change, the primary therefore admits no more writes, and waits for those in progress. After any change,
+// it holds writes until the announcement has spread. All of its clients are delayed, because it cannot
 // tell which of them use a Sentinel.
+//
+// Sessions wait before they send a batch. Waiting further down, at the shard that has changed, would
+// withhold the replies of the batch's other shards and of the pipeline's earlier writes.
 
-// announceDelay is the time allowed for Sentinel clients to learn of a new primary. A Sentinel
-// checks ten times per second.
-const announceDelay = 500 * time.Millisecond
+const (
+	// announceDelay is the time allowed for Sentinel clients to learn of a new primary. A Sentinel
+	// checks ten times per second.
+	announceDelay = 500 * time.Millisecond
+	// finishTimeout limits the wait for writes in progress. They may be the reason for the change.
+	finishTimeout = 400 * time.Millisecond
+)
 
-// changeover tracks when this node stopped being the first shard's primary, which is the node that
-// Sentinels announce as the master of the whole server. It is safe for concurrent use.
+// changeover decides whether writes may begin. It is safe for concurrent use.
 type changeover struct {
 	enabled atomic.Bool
 	ask     atomic.Pointer[func() bool]
-	led     atomic.Bool // The node was the primary at the last check.
-	lost    atomic.Pointer[demotion]
-}
+	running atomic.Int64 // Batches that were admitted and have not ended.
+	until   atomic.Int64 // The end of the hold, in monotonic ns, or 0.
 
-// demotion is one loss of the primary's role.
-type demotion struct {
-	at       time.Time     // When a write first noticed it.
-	decided  chan struct{} // Closed once listened is valid.
-	listened bool          // Clients may be following a Sentinel.
+	mu  sync.Mutex  // Orders the changes of led and until.
+	led atomic.Bool // The node was the primary at the last check.
 }
 
 // Listen sets whether this node's clients may be following a Sentinel's announcements. If so, their
-// writes are briefly delayed after the node stops being the primary.
+// writes are briefly delayed when the node stops being the primary.
 func (fw *Forwarder) Listen(on bool) { fw.changeover.enabled.Store(on) }
 
-// ConfirmListenWith sets a function that finds out what Listen reports periodically. If Listen is
-// off when the node stops being the primary, writes wait for ask, because a client may just have
-// subscribed at another node.
+// ConfirmListenWith sets a function that finds out what Listen reports periodically. It is called if
+// Listen is off at a change of primary, because a client may just have subscribed at another node.
 func (fw *Forwarder) ConfirmListenWith(ask func() bool) { fw.changeover.ask.Store(&ask) }
 
-// markPrimary records that this node is the first shard's primary.
-func (c *changeover) markPrimary() {
-	if !c.led.Load() { // Avoid a contended store on every batch.
-		c.led.Store(true)
+// BeginWrite implements transport.WriteGate.
+func (fw *Forwarder) BeginWrite() bool {
+	g := fw.first.Here()
+	return fw.changeover.admit(g != nil && g.Leading())
+}
+
+// EndWrite implements transport.WriteGate.
+func (fw *Forwarder) EndWrite() { fw.changeover.running.Add(-1) }
+
+// PrepareTransfer implements store.ReplicaOptions.PrepareTransfer for the first shard.
+func (fw *Forwarder) PrepareTransfer(ctx context.Context) (done func(moved bool)) {
+	c := &fw.changeover
+	var delay time.Duration
+	if c.listened() {
+		delay = announceDelay
+		c.until.Store(math.MaxInt64)
+		ctx, cancel := context.WithTimeout(ctx, finishTimeout)
+		defer cancel()
+		for c.running.Load() > 0 && retry.Sleep(ctx, time.Millisecond) {
+		}
+	}
+	return func(moved bool) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if moved || !c.led.Load() {
+			c.until.Store(monotonic.Now() + int64(delay))
+			c.led.Store(false)
+		} else {
+			c.until.Store(0)
+		}
 	}
 }
 
-// remaining returns how much longer writes must wait. The first call after markPrimary starts the
-// delay.
-func (c *changeover) remaining() time.Duration {
-	if c.led.Load() {
-		d := &demotion{at: time.Now(), decided: make(chan struct{})}
-		c.lost.Store(d)
-		c.led.Store(false) // Last, so that a concurrent write finds either led or lost.
-		ask := c.ask.Load()
-		d.listened = c.enabled.Load() || ask != nil && (*ask)()
-		close(d.decided)
-	}
-	d := c.lost.Load()
-	if d == nil || time.Since(d.at) >= announceDelay {
-		return 0
-	}
-	if <-d.decided; !d.listened {
-		return 0
-	}
-	return announceDelay - time.Since(d.at)
+func (c *changeover) listened() bool {
+	ask := c.ask.Load()
+	return c.enabled.Load() || ask != nil && (*ask)()
 }
 
-// awaitAnnouncement delays a client's write until the new primary has been announced, and reports
-// whether it waited. It returns store.ErrAbandoned if the client has disconnected meanwhile.
-func (fw *Forwarder) awaitAnnouncement(u *fsm.Unit) (waited bool, err error) {
-	if u.Abandoned == nil { // The batch is not from a local session.
-		return false, nil
+// admit reports whether a write may begin, and if so counts it as running.
+func (c *changeover) admit(leads bool) bool {
+	if leads != c.led.Load() && c.noteRole(leads) && !c.listened() {
+		c.until.Store(0)
 	}
-	for {
-		if fw.first.Here() != nil {
-			fw.changeover.markPrimary()
-			return waited, nil
-		}
-		left := fw.changeover.remaining()
-		if left <= 0 {
-			break
-		}
-		waited = true
-		if !retry.SleepOrStop(context.Background(), fw.n.Stopping(), min(left, announceDelay/10)) {
-			return true, store.ErrClosed
-		}
+	c.running.Add(1) // First, so that PrepareTransfer either waits for this write or holds it.
+	if until := c.until.Load(); until != 0 && monotonic.Now() < until {
+		c.running.Add(-1)
+		return false
 	}
-	if waited && u.Abandoned() {
-		return true, store.ErrAbandoned
+	return true
+}
+
+// noteRole records whether the node is the primary, and reports whether that has started a hold.
+func (c *changeover) noteRole(leads bool) (holds bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if holds = c.led.Load() && !leads && c.until.Load() != math.MaxInt64; holds {
+		c.until.Store(monotonic.Now() + int64(announceDelay))
 	}
-	return waited, nil
+	c.led.Store(leads) // Last, so that a concurrent write finds either the old role or the hold.
+	return holds
 }

@@ -11,13 +11,13 @@ func TestChangeoverDelaysConcurrentWrites(t *testing.T) {
 		all := make([]changeover, 1<<21)
 		for i := range all {
 			all[i].enabled.Store(true)
-			all[i].markPrimary()
+			all[i].admit(true)
 		}
 		var writers sync.WaitGroup
 		for range 4 {
 			writers.Go(func() { // Waited for below.
 				for i := range all {
-					if all[i].remaining() <= 0 {
+					if all[i].admit(false) {
 						t.Error("a write is not delayed")
 						return
 					}

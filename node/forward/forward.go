@@ -1,7 +1,6 @@
 package forward
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -350,9 +349,6 @@ func (f *Group) Do(u *fsm.Unit) error {
 	}
 	return f.attempt(dispatch.Loop{Budget: u.Budget, Abandoned: u.Abandoned}, !u.Writes(), func(g *store.Group) error {
 		begin()
-		if f.id == First {
-			f.fw.changeover.markPrimary()
-		}
 		f.breakWatches(u)
 		return g.Do(u)
 	}, func(to *slots.Node) error {
@@ -361,13 +357,6 @@ func (f *Group) Do(u *fsm.Unit) error {
 		// estimate in the value.
 		if !u.Writes() && f.readHere(u) {
 			return nil
-		}
-		if u.Writes() {
-			// If this node has just ceased to be the primary, hold the write back. A client that
-			// uses a Sentinel is about to resend it to the new one, and it would run twice.
-			if waited, err := f.fw.awaitAnnouncement(u); waited {
-				return cmp.Or(err, store.ErrNotLeader) // Retry: the primary may have changed.
-			}
 		}
 		return f.forward(to, u)
 	})

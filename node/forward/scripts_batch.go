@@ -102,9 +102,6 @@ func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, mark, i int) bool {
 // runBatch answers at least one of the n operations that start at index from. The batch ends after
 // them. If it returns an error, it has answered none.
 func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
-	if _, err := s.fw.awaitAnnouncement(u); err != nil {
-		return err
-	}
 	defer s.fw.AwaitDelivery()
 	// Predict keys that are named after a counter from earlier batches, which saves the round that
 	// would discover them (scripts_sequences.go).

@@ -109,22 +109,13 @@ func (s *Shards) onceAt(u *fsm.Unit, shards []uint32, do func(*Group, *fsm.Unit)
 	if s.refuseWrapped(u, shards[0]) {
 		return nil
 	}
-	writes := u.Writes()
-	if writes {
-		// When a Sentinel announces a new primary, its clients resend their unanswered writes
-		// there. The former primary delays writes until that news has spread, so that they do not
-		// run twice.
-		if _, err := s.fw.awaitAnnouncement(u); err != nil {
-			return err
-		}
-	}
 	switch {
 	// If the operation already holds the lock on all keys (Held), runLocked has supplied what it
 	// needs from all shards, and it is routed like any other.
 	case isBroadcast(&u.Ops[0]) && u.Held == 0:
 		return s.broadcast(u)
 	case shards[0] != several:
-		return s.divide(u, shards, writes, do)
+		return s.divide(u, shards, u.Writes(), do)
 	case !s.fw.opt.Cluster && isDivisible(&u.Ops[0]):
 		return s.runDivided(u, do)
 	case s.watchLost(u):

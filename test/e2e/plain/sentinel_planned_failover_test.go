@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,11 +17,12 @@ import (
 
 // TestPlannedFailoverWritesOnce checks that a planned failover duplicates no write. The clients
 // disconnect when a Sentinel announces a new primary, and resend their unanswered commands to it.
-// They have subscribed only just before, and not at the primary.
+// They have subscribed only just before, and not at the primary. Their pipelines span shards.
 func TestPlannedFailoverWritesOnce(t *testing.T) {
 	t.Parallel()
 	simulation.Run(t, func(t *testing.T) {
 		c := startAsSentinels(t)
+		e2e.Must(t, c.Divide(t.Context(), 4))
 		var master atomic.Int64
 		master.Store(int64(masterAt(t, c, 0)))
 
@@ -34,8 +36,9 @@ func TestPlannedFailoverWritesOnce(t *testing.T) {
 			sent [writers]int
 		)
 		write := func(conn *wire.Conn, list string, n int) bool {
-			r, err := conn.Do("RPUSH", list, fmt.Sprint(n))
-			return err == nil && r.Raw[0] == ':'
+			replies, err := sendAll(conn, fmt.Sprintf("RPUSH {a}%s %d", list, n), fmt.Sprintf("RPUSH {b}%s %d", list, n),
+				fmt.Sprintf("RPUSH {c}%s %d", list, n))
+			return err == nil && replies[2].Raw[0] == ':'
 		}
 		for i := range writers {
 			wg.Go(func() {
@@ -92,8 +95,9 @@ func TestPlannedFailoverWritesOnce(t *testing.T) {
 		}
 		done.Store(true)
 		wg.Wait()
-		for i, n := range sent {
-			values := e2e.Reply(t, c.Addr(0), "LRANGE", fmt.Sprint("l", i), "0", "-1").Strings()
+		for i := range 3 * writers {
+			n := sent[i/3]
+			values := e2e.Reply(t, c.Addr(0), "LRANGE", fmt.Sprintf("{%c}l%d", 'a'+i%3, i/3), "0", "-1").Strings()
 			for at, v := range values {
 				if v != fmt.Sprint(at) {
 					t.Fatalf("list %d: value %s is at place %d", i, v, at)
@@ -104,4 +108,42 @@ func TestPlannedFailoverWritesOnce(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestThawedNodeDropsAbandonedWrites sends writes to a frozen node and disconnects, as a client does
+// before it resends them elsewhere.
+func TestThawedNodeDropsAbandonedWrites(t *testing.T) {
+	t.Parallel()
+	c := startShards(t, 3, 4)
+	frozen := e2e.LeaderOf(t, c)
+	conns := make([]*wire.Conn, 12)
+	for i := range conns {
+		conn, err := wire.Dial(t.Context(), c.Addr(frozen), e2e.Timeout)
+		e2e.Must(t, err)
+		defer conn.Close()
+		e2e.Must(t, e2e.ErrorOf(conn.Do("SET", fmt.Sprint("k", i), "first")))
+		conns[i] = conn
+	}
+	e2e.Pause(t, c, frozen)
+	time.Sleep(3 * time.Second) // The pause is the input.
+	for i, conn := range conns {
+		conn.Send("SET", fmt.Sprint("k", i), "abandoned")
+		e2e.Must(t, conn.Flush())
+		if i > 0 {
+			conn.Close()
+		}
+	}
+	e2e.Resume(t, c, frozen)
+	e2e.Must(t, e2e.ErrorOf(conns[0].Receive())) // A client that has stayed is served.
+	e2e.Eventually(t, "the other sessions have ended", func() error {
+		if r, err := e2e.Ask(c.Addr(frozen), "CLIENT", "LIST"); err != nil || bytes.Count(r.Str, []byte("cmd=set")) > 1 {
+			return fmt.Errorf("%s, %v", r.Str, err)
+		}
+		return nil
+	})
+	for i := 1; i < len(conns); i++ {
+		if got := e2e.Text(t, c.Addr(frozen), "GET", fmt.Sprint("k", i)); got != "first" {
+			t.Errorf("key %d is %q", i, got)
+		}
+	}
 }
