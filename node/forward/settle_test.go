@@ -84,3 +84,15 @@ func TestNothingFollowsBarrier(t *testing.T) {
 		}
 	})
 }
+
+// TestBarrierSettlesOnlyItsReplica covers a node that has joined a server with lower terms.
+func TestBarrierSettlesOnlyItsReplica(t *testing.T) {
+	former, current := new(store.Group), new(store.Group)
+	b := &barrier{replica: former, term: 5}
+	for _, replica := range []*store.Group{former, current} {
+		attempt := &ticket{replica: replica}
+		if attempt.Term = 2; b.settles(attempt) != (replica == former) {
+			t.Errorf("an attempt at the barrier's replica: %t; settled: %t", replica == former, b.settles(attempt))
+		}
+	}
+}
