@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/command"
@@ -355,4 +356,29 @@ func TestClusterMonitorsKeyless(t *testing.T) {
 	if line, err := m.r.ReadString('\n'); err != nil || !strings.HasSuffix(line, "] \"DBSIZE\"\r\n") {
 		t.Errorf("%q %v", line, err)
 	}
+}
+
+// TestWatchedSlotMovesWithinNode checks that the client retries, as for any broken watch.
+func TestWatchedSlotMovesWithinNode(t *testing.T) {
+	a, b := newFakeGroup(fsm.Options{}), newFakeGroup(fsm.Options{})
+	router := &swappingRouter{slotRouter: &slotRouter{groups: []Group{a, b}}}
+	_, addr := startServer(t, Options{Router: router})
+	c, x := dial(t, addr), keyOf(0)
+	c.do("watch "+x, "+OK\r\n")
+	router.swapped.Store(true)
+	c.send("watch "+x, "multi", "set "+x+" 1", "exec", "exists "+x)
+	c.want("+OK\r\n+OK\r\n+QUEUED\r\n*-1\r\n:0\r\n")
+}
+
+// swappingRouter moves all slots to the second shard.
+type swappingRouter struct {
+	*slotRouter
+	swapped atomic.Bool
+}
+
+func (r *swappingRouter) Route(slot int) (Group, string) {
+	if r.swapped.Load() {
+		return r.groups[1], ""
+	}
+	return r.slotRouter.Route(slot)
 }

@@ -135,6 +135,7 @@ func watchKeys(s *Session, args [][]byte) {
 		s.Error(errWatchGroups)
 		return
 	}
+	s.tx.watch.slot = slot
 	if err := s.tx.watch.add(g, s.db, args[1:]); err != nil {
 		s.refuse(err, slot)
 		return
@@ -142,14 +143,16 @@ func watchKeys(s *Session, args [][]byte) {
 	s.OK()
 }
 
-// watchIsStranded reports whether a server in plain mode has got further shards or nodes since WATCH,
-// so that commands take another route. As after a failover, EXEC then replies null.
+// watchIsStranded reports whether commands for the watched keys take another route than at WATCH: their
+// slot has moved to another shard of this node, or a server in plain mode has got further shards or nodes.
+// As after a failover, EXEC then replies null.
 func (s *Session) watchIsStranded() bool {
-	if s.tx.watch.group == nil || s.router().Cluster() {
+	w := &s.tx.watch
+	if w.group == nil || s.router().Cluster() && w.group == s.crossGroups() {
 		return false
 	}
-	g, _ := s.router().Route(0)
-	return g != nil && g != s.tx.watch.group
+	g, _ := s.router().Route(w.slot)
+	return g != nil && g != w.group
 }
 
 // execTx implements EXEC.

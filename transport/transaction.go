@@ -58,6 +58,7 @@ func (t *transaction) needsData() bool {
 // watching holds the keys of WATCH, which all belong to one Group.
 type watching struct {
 	group Group
+	slot  int // by which the latest WATCH was routed
 	keys  fsm.Watch
 	names map[watchedName]struct{} // the session's own copy, because the shard's lock guards keys
 }
