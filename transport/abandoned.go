@@ -30,62 +30,38 @@ func (s *Session) abandoned() bool {
 	return true
 }
 
-// WriteGate delays writes while clients are being sent to another node. It is safe for concurrent use.
-type WriteGate interface {
-	// BeginWrite reports whether a batch with a write may run now. EndWrite must then follow.
-	BeginWrite() bool
-	EndWrite()
-}
+// A command can also wait where the session cannot time it: in the socket of a frozen process, or at its
+// client while the network is down. The first write on a connection from before such an interruption
+// therefore counts as having waited long.
 
-// openGate is the WriteGate of a server that has none.
-type openGate struct{}
+const (
+	// resentFor is how long after an interruption TCP may deliver what was sent during it.
+	resentFor = 2 * time.Minute
+	// closeFollows is the time for the end of a connection to arrive after its last command.
+	closeFollows = 100 * time.Millisecond
+)
 
-func (openGate) BeginWrite() bool { return true }
-func (openGate) EndWrite()        {}
-
-func (s *Server) writeGate() WriteGate {
-	if s.opts.Writes == nil {
-		return openGate{}
-	}
-	return s.opts.Writes
-}
-
-// runWrites runs a batch with a write once the gate admits it. It reports false instead if the session
-// has ended, or if its client has left while the batch waited here or in the socket of a frozen process.
-func (s *Session) runWrites() bool {
-	gate := s.srv.writeGate()
-	waited := s.srv.freezes.delayed(s.used)
-	if !gate.BeginWrite() {
-		began := time.Now()
-		if !s.write() { // The client would resend the commands whose replies are still here.
-			return false
-		}
-		for !gate.BeginWrite() {
-			time.Sleep(min(time.Millisecond+time.Since(began)/4, abandonedAfter/10))
-		}
-		waited = waited || time.Since(began) >= abandonedAfter
-	}
-	defer gate.EndWrite()
-	if waited && s.left() {
+// mayBeLate reports, once for each interruption, whether it may have delayed the session's commands.
+// deposed is the result of WriteGate.Deposed.
+func (s *Session) mayBeLate(deposed int64) bool {
+	at := max(deposed, s.srv.freezes.last())
+	// The system accepts connections for a frozen process.
+	if at <= s.lateChecked || monotonic.Since(at) > resentFor || monotonic.Of(s.created) > at+int64(abandonedAfter) {
 		return false
 	}
-	s.runUnit()
+	time.Sleep(closeFollows)
+	s.lateChecked = monotonic.Now()
 	return true
 }
 
-// freezes notices that the process was frozen, by the janitor's being late. The time at which a command
-// arrived is unknown then. Only some systems record it for a socket, and none while the machine is paused.
+// freezes notices that the process was frozen, because the janitor is then late.
 type freezes struct {
 	due    atomic.Int64 // When the janitor should wake, in monotonic ns. 0 while it works.
 	thawed atomic.Int64 // When it last woke too late.
 }
 
-const (
-	// frozenAfter is how late the janitor must be. A shorter freeze causes no failover.
-	frozenAfter = time.Second
-	// thawTime is how long commands from the time of a freeze may take to be read.
-	thawTime = 5 * time.Second
-)
+// frozenAfter is how late the janitor must be. A shorter freeze causes no failover.
+const frozenAfter = time.Second
 
 func (f *freezes) sleep() { f.due.Store(monotonic.Now() + int64(janitorEvery)) }
 
@@ -101,13 +77,10 @@ func (f *freezes) late(now int64) bool {
 	return due != 0 && now-due > int64(frozenAfter)
 }
 
-// delayed reports whether a freeze may have delayed the commands of a session that was last active at
-// the given time.
-func (f *freezes) delayed(active time.Time) bool {
-	now := monotonic.Now()
-	if f.late(now) { // The janitor has yet to run.
-		return true
+// last returns when the last freeze ended, in monotonic ns, or 0.
+func (f *freezes) last() int64 {
+	if now := monotonic.Now(); f.late(now) { // The janitor has yet to run.
+		return now
 	}
-	thawed := f.thawed.Load()
-	return now-thawed < int64(thawTime) && monotonic.Of(active) < thawed+int64(abandonedAfter)
+	return f.thawed.Load()
 }

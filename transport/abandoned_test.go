@@ -1,10 +1,12 @@
 package transport
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/certs"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/monotonic"
 )
 
 // TestAbandonedInPause: a command that a pause holds back isn't run for a client that has closed its connection, nor is what it has sent
@@ -48,4 +50,26 @@ func TestAbandonedInQueue(t *testing.T) {
 	close(g.gate)
 	eventually(t, "the session ends", func() bool { return s.Stats().Connected == 0 })
 	dial(t, addr).do("exists l", ":0\r\n")
+}
+
+// deposedGate is the gate of a node that has lost the primary's role at some time.
+type deposedGate struct {
+	openGate
+	at atomic.Int64
+}
+
+func (g *deposedGate) Deposed() int64 { return g.at.Load() }
+
+// TestAbandonedInNetwork delivers a write and the end of its connection after an outage, as TCP does.
+func TestAbandonedInNetwork(t *testing.T) {
+	gate := new(deposedGate)
+	s, addr := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}, Writes: gate})
+	leaves, stays := dial(t, addr), dial(t, addr)
+	leaves.do("rpush l before", ":1\r\n")
+	stays.do("ping", "+PONG\r\n")
+	gate.at.Store(monotonic.Now())
+	leaves.send("rpush l abandoned")
+	leaves.Close()
+	eventually(t, "its session ends", func() bool { return s.Stats().Connected == 1 })
+	stays.do("rpush l after", ":2\r\n")
 }

@@ -41,6 +41,9 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 		args[i] = append([]byte(nil), a...)
 	}
 	op.Args, op.Sent = args, nil
+	if !op.Writes() { // The writes before it have their replies.
+		s.endWrite()
+	}
 	before := s.errors
 	began, timeout := time.Now(), w.Timeout()
 	if !s.blockPermitted(&op, w, timeout) {

@@ -50,14 +50,12 @@ func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
 	u := s.newUnit(&s.out.Writer, op)
 	u.Waiter, u.Abandoned = s.newWaiter(&op), s.abandoned
 	err := store.ErrNotLeader
-	if gate := s.srv.writeGate(); !op.Writes() {
+	if !op.Writes() || s.beginWrite() {
 		err = s.doPermitted(g, &u)
-	} else if gate.BeginWrite() { // Otherwise its client is about to leave, and would miss the element.
-		err = s.doPermitted(g, &u)
-		gate.EndWrite()
 	}
 	switch {
 	case withoutEffect(&op, err) && !s.router().Cluster():
+		s.endWrite()
 		w := s.newWaiter(&op)
 		w.Elsewhere(op.Slot, 0, func(fsm.End) {}) // Finish reports a requested end.
 		time.AfterFunc(outagePause, func() { w.Finish(fsm.Deposed, nil, 0, nil) })

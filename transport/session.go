@@ -75,12 +75,14 @@ type Session struct {
 	commands  int64 // since the session began
 
 	// Shared with other goroutines.
-	quiet      atomic.Bool              // the janitor found it idle, and no input came since
-	retired    atomic.Bool              // close after the running command; see Retire
-	tracks     atomic.Bool              // CLIENT TRACKING is on
-	regionLink atomic.Bool              // it has authenticated as a guest
-	sentUnit   atomic.Int64             // when the last batch was sent, in monotonic ns
-	blocked    atomic.Pointer[blockage] // what the session is waiting for
+	quiet       atomic.Bool              // the janitor found it idle, and no input came since
+	retired     atomic.Bool              // close after the running command; see Retire
+	tracks      atomic.Bool              // CLIENT TRACKING is on
+	regionLink  atomic.Bool              // it has authenticated as a guest
+	writing     atomic.Bool              // see beginWrite
+	lateChecked int64                    // see mayBeLate
+	sentUnit    atomic.Int64             // when the last batch was sent, in monotonic ns
+	blocked     atomic.Pointer[blockage] // what the session is waiting for
 
 	mu      sync.Mutex
 	info    info    // guarded by mu

@@ -16,9 +16,9 @@ import (
 //
 // When a Sentinel announces a new master, its clients close their connections and resend unanswered
 // commands there. A write that has run but is unanswered at that moment runs twice. Before a planned
-// change, the primary therefore admits no more writes, and waits for those in progress. After any change,
-// it holds writes until the announcement has spread. All of its clients are delayed, because it cannot
-// tell which of them use a Sentinel.
+// change, the primary therefore admits no more writes, withdraws its clients' blocked pops, and waits for
+// the writes in progress. After any change, it holds writes until the announcement has spread. All of its
+// clients are delayed, because it cannot tell which of them use a Sentinel.
 //
 // Sessions wait before they send a batch. Waiting further down, at the shard that has changed, would
 // withhold the replies of the batch's other shards and of the pipeline's earlier writes.
@@ -35,6 +35,9 @@ const (
 type changeover struct {
 	enabled atomic.Bool
 	ask     atomic.Pointer[func() bool]
+	suspend atomic.Pointer[func()]
+	deposed atomic.Int64 // When the last unplanned loss of the role was noticed, in monotonic ns.
+	planned atomic.Int32 // Transfers in progress.
 	running atomic.Int64 // Batches that were admitted and have not ended.
 	until   atomic.Int64 // The end of the hold, in monotonic ns, or 0.
 
@@ -50,10 +53,25 @@ func (fw *Forwarder) Listen(on bool) { fw.changeover.enabled.Store(on) }
 // Listen is off at a change of primary, because a client may just have subscribed at another node.
 func (fw *Forwarder) ConfirmListenWith(ask func() bool) { fw.changeover.ask.Store(&ask) }
 
+// SuspendPopsWith sets the function that withdraws the waits of this node's blocked writes.
+func (fw *Forwarder) SuspendPopsWith(suspend func()) { fw.changeover.suspend.Store(&suspend) }
+
+// Deposed implements transport.WriteGate.
+func (fw *Forwarder) Deposed() int64 { return fw.changeover.deposed.Load() }
+
 // BeginWrite implements transport.WriteGate.
-func (fw *Forwarder) BeginWrite() bool {
-	g := fw.first.Here()
-	return fw.changeover.admit(g != nil && g.Leading())
+func (fw *Forwarder) BeginWrite() bool { return fw.changeover.admit(fw.leadsFirst()) }
+
+func (fw *Forwarder) leadsFirst() bool {
+	g := fw.first.replica()
+	return g != nil && g.Leading()
+}
+
+// noteRole tells the changeover of a new role that no write may notice soon. It does not block.
+func (fw *Forwarder) noteRole() {
+	if c := &fw.changeover; c.noteRole(fw.leadsFirst()) {
+		fw.n.Spawn(c.endNeedlessHold) // Asking has a timeout.
+	}
 }
 
 // EndWrite implements transport.WriteGate.
@@ -62,19 +80,28 @@ func (fw *Forwarder) EndWrite() { fw.changeover.running.Add(-1) }
 // PrepareTransfer implements store.ReplicaOptions.PrepareTransfer for the first shard.
 func (fw *Forwarder) PrepareTransfer(ctx context.Context) (done func(moved bool)) {
 	c := &fw.changeover
+	c.planned.Add(1)
 	var delay time.Duration
 	if c.listened() {
 		delay = announceDelay
 		c.until.Store(math.MaxInt64)
 		ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 		defer cancel()
-		for c.running.Load() > 0 && retry.Sleep(ctx, time.Millisecond) {
+		// A pop that is about to block is found by a later round.
+		for pause := time.Millisecond; c.running.Load() > 0; pause = min(2*pause, finishTimeout/20) {
+			if suspend := c.suspend.Load(); suspend != nil {
+				(*suspend)()
+			}
+			if !retry.Sleep(ctx, pause) {
+				break
+			}
 		}
 	}
 	return func(moved bool) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if moved || !c.led.Load() {
+		c.planned.Add(-1)
+		if moved {
 			c.until.Store(monotonic.Now() + int64(delay))
 			c.led.Store(false)
 		} else {
@@ -88,10 +115,16 @@ func (c *changeover) listened() bool {
 	return c.enabled.Load() || ask != nil && (*ask)()
 }
 
+func (c *changeover) endNeedlessHold() {
+	if until := c.until.Load(); !c.listened() {
+		c.until.CompareAndSwap(until, 0)
+	}
+}
+
 // admit reports whether a write may begin, and if so counts it as running.
 func (c *changeover) admit(leads bool) bool {
-	if leads != c.led.Load() && c.noteRole(leads) && !c.listened() {
-		c.until.Store(0)
+	if leads != c.led.Load() && c.noteRole(leads) {
+		c.endNeedlessHold()
 	}
 	c.running.Add(1) // First, so that PrepareTransfer either waits for this write or holds it.
 	if until := c.until.Load(); until != 0 && monotonic.Now() < until {
@@ -105,8 +138,9 @@ func (c *changeover) admit(leads bool) bool {
 func (c *changeover) noteRole(leads bool) (holds bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if holds = c.led.Load() && !leads && c.until.Load() != math.MaxInt64; holds {
+	if holds = c.led.Load() && !leads && c.planned.Load() == 0; holds {
 		c.until.Store(monotonic.Now() + int64(announceDelay))
+		c.deposed.Store(monotonic.Now())
 	}
 	c.led.Store(leads) // Last, so that a concurrent write finds either the old role or the hold.
 	return holds

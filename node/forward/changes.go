@@ -197,11 +197,13 @@ func (s *subscribers) setLocked(node string, h *subscriber) {
 // called just before the replica starts serving as the primary.
 func (f *Group) Lead() {
 	f.subscribers.leads.Store(true)
+	f.fw.noteRole()
 }
 
 // Follow reverses Lead. It drops all subscribers and releases the shard's lock on all keys.
 func (f *Group) Follow() {
 	f.subscribers.leads.Store(false)
+	f.fw.noteRole()
 	f.endHold("")
 	for node := range f.subscribers.all() {
 		f.subscribers.set(node, nil)

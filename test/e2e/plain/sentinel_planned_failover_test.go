@@ -147,3 +147,39 @@ func TestThawedNodeDropsAbandonedWrites(t *testing.T) {
 		}
 	}
 }
+
+// TestPlannedFailoverSuspendsPops pushes when a new primary is announced, at which moment Sentinel clients
+// close their connections. A pop that stays connected continues.
+func TestPlannedFailoverSuspendsPops(t *testing.T) {
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := startAsSentinels(t)
+		e2e.Must(t, c.Divide(t.Context(), 4))
+		old := masterAt(t, c, 0)
+		other := c.Addr((old + 1) % 3)
+		ear := e2e.Dial(t, c.PagesAddr((old+1)%3), e2e.Timeout)
+		e2e.Must(t, e2e.ErrorOf(ear.Do("PSUBSCRIBE", "*")))
+		consumers := make([]*wire.Conn, 12)
+		for i := range consumers {
+			consumers[i] = e2e.Dial(t, c.Addr(old), e2e.Timeout)
+			consumers[i].Send("BRPOP", fmt.Sprint("q", i), "0")
+			e2e.Must(t, consumers[i].Flush())
+		}
+		awaitBlocked(t, c.Addr(old), len(consumers))
+		e2e.Text(t, other, "SENTINEL", "FAILOVER", "mymaster")
+		event(t, ear, "+switch-master", "mymaster ")
+		for i := range consumers {
+			e2e.Text(t, other, "RPUSH", fmt.Sprint("q", i), "job")
+		}
+		for i := range consumers {
+			if n := e2e.Reply(t, other, "LLEN", fmt.Sprint("q", i)); flat(n) != "1" {
+				t.Errorf("job %d was popped for a client that is leaving", i)
+			}
+		}
+		for i, conn := range consumers {
+			if r, err := conn.Receive(); flat(r) != fmt.Sprint("q", i, " job") {
+				t.Errorf("consumer %d gets %q, %v", i, r.Raw, err)
+			}
+		}
+	})
+}
