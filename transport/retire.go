@@ -8,7 +8,8 @@ import "github.com/quorate/quorate/fsm"
 // ends after its running command, so that the client learns the outcome.
 
 // Retire closes the connections of ordinary clients and of subscribers, each once its running
-// command is answered. It ends the waits of blocked commands, and does not wait for the sessions.
+// command is answered. A blocked command is withdrawn without a reply, as in a planned stop. Retire does
+// not wait for the sessions.
 func (s *Server) Retire() {
 	for _, c := range s.sessions.all() {
 		if k := c.kind(); k != typeNormal && k != typePubSub || c.auth.operator {

@@ -3,10 +3,12 @@ package transport
 import (
 	"crypto/tls"
 	"net"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/certs"
 	"github.com/quorate/quorate/certs/certtest"
+	"github.com/quorate/quorate/fsm"
 )
 
 // TestRetire: all clients go, each with the reply to the command that runs, and new ones are served.
@@ -25,7 +27,6 @@ func TestRetire(t *testing.T) {
 	close(g.gate)
 	idle.closed()
 	hears.closed()
-	waits.want("-" + errDeposed + "\r\n")
 	waits.closed()
 	writes.want("+OK\r\n")
 	writes.closed()
@@ -57,4 +58,17 @@ func TestRetireAtEndOfHandshake(t *testing.T) {
 		t.Errorf("the retired session replied %q", reply)
 	}
 	waitFor(t, "the session ends", func() bool { return s.sessions.users() == 0 })
+}
+
+// TestDemotedClosesWithoutError sends a write to a former primary that has yet to retire its clients.
+func TestDemotedClosesWithoutError(t *testing.T) {
+	var role atomic.Uint32
+	_, addr := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}, Role: func() Role { return Role(role.Load()) }})
+	c := dial(t, addr)
+	c.do("SET a 1", "+OK\r\n")
+	role.Store(uint32(IsReplica | RefusesWrites | Demoted))
+	c.send("GET a", "SET a 2", "GET a")
+	c.want("$1\r\n1\r\n")
+	c.closed()
+	dial(t, addr).do("SET a 2", "-READONLY") // This client has not been promised a primary.
 }

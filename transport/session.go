@@ -80,6 +80,7 @@ type Session struct {
 	tracks      atomic.Bool              // CLIENT TRACKING is on
 	regionLink  atomic.Bool              // it has authenticated as a guest
 	writing     atomic.Bool              // see beginWrite
+	sawPrimary  bool                     // the server was a primary at one of its commands
 	lateChecked int64                    // see mayBeLate
 	sentUnit    atomic.Int64             // when the last batch was sent, in monotonic ns
 	blocked     atomic.Pointer[blockage] // what the session is waiting for
