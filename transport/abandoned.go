@@ -38,18 +38,22 @@ const (
 	// resentFor is how long after an interruption TCP may deliver what was sent during it.
 	resentFor = 2 * time.Minute
 	// closeFollows is the time for the end of a connection to arrive after its last command.
-	closeFollows = 100 * time.Millisecond
+	closeFollows = 50 * time.Millisecond
+	// readWithin is how long a thawed process may take to read what has arrived.
+	readWithin = 2 * time.Second
 )
 
 // mayBeLate reports, once for each interruption, whether it may have delayed the session's commands.
 // deposed is the result of WriteGate.Deposed.
 func (s *Session) mayBeLate(deposed int64) bool {
-	at := max(deposed, s.srv.freezes.last())
-	// The system accepts connections for a frozen process.
-	if at <= s.lateChecked || monotonic.Since(at) > resentFor || monotonic.Of(s.created) > at+int64(abandonedAfter) {
+	delays := func(at int64, within time.Duration) bool { // The system accepts connections for a frozen process.
+		return at > s.lateChecked && monotonic.Since(at) < within && monotonic.Of(s.created) < at+int64(abandonedAfter)
+	}
+	if delays(deposed, resentFor) {
+		time.Sleep(closeFollows)
+	} else if !delays(s.srv.freezes.last(), readWithin) {
 		return false
 	}
-	time.Sleep(closeFollows)
 	s.lateChecked = monotonic.Now()
 	return true
 }

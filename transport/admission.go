@@ -38,18 +38,12 @@ type slotLocation struct {
 func (s *Session) admit(node *Node, args [][]byte) (slotLocation, bool) {
 	for {
 		at, refusal := s.checkCommand(node, args)
-		s.sawPrimary = s.sawPrimary || !s.role.Has(IsReplica)
 		if refusal != "" {
-			// Client libraries look for the new primary only when they reconnect (retire.go). They resend
-			// an unanswered command there, and some its whole pipeline.
-			demoted := refusal == errReadOnlyReplica && s.role.Has(Demoted)
-			if demoted {
-				s.pipeline.endPart(s.in.received)
+			s.reject(node, refusal)
+			// Client libraries look for the new primary only when they reconnect (retire.go).
+			if refusal == errReadOnlyReplica && s.role.Has(Demoted) {
+				s.ending = true
 			}
-			if !demoted || !s.sawPrimary || s.batch.unit.Writes() || !s.pipeline.wrote.IsZero() {
-				s.reject(node, refusal)
-			}
-			s.ending = s.ending || demoted
 			return at, false
 		}
 		paused := (!s.tx.open || !queued(node)) && s.waitPause(node, args)
@@ -112,7 +106,7 @@ func (s *Session) checkServer(node *Node, args [][]byte) (at slotLocation, refus
 	if refusal = s.awaitRelease(node); refusal != "" || s.killed.Load() {
 		return at, refusal
 	}
-	s.role = s.srv.role()
+	s.role = s.currentRole()
 	if refusal = s.masterElsewhere(node, args); refusal != "" {
 		return at, refusal
 	}

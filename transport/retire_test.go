@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// TestRetire: all clients go, each with the reply to the command that runs, and new ones are served.
+// TestRetire: all clients go, each with the replies to the commands that have arrived, and new ones are served.
 func TestRetire(t *testing.T) {
 	s, g, addr := plainServer(t)
 	idle, waits, hears, writes := dial(t, addr), dial(t, addr), dial(t, addr), dial(t, addr)
@@ -20,17 +20,16 @@ func TestRetire(t *testing.T) {
 	waits.send("BLPOP k 0", "PING")
 	waiting(t, s, 1)
 	g.gate = make(chan struct{})
-	writes.send("SET a 1")
+	writes.send("SET a 1", "CLIENT SETNAME x", "SET a 2")
 	eventually(t, "a write is under way", func() bool { return g.waiting.Load() == 1 })
-	writes.send("SET a 2")
 	s.Retire()
 	close(g.gate)
 	idle.closed()
 	hears.closed()
 	waits.closed()
-	writes.want("+OK\r\n")
+	writes.want("+OK\r\n+OK\r\n+OK\r\n")
 	writes.closed()
-	dial(t, addr).do("GET a", "$1\r\n1\r\n")
+	dial(t, addr).do("GET a", "$1\r\n2\r\n")
 }
 
 // TestRetireAtEndOfHandshake calls Retire after the last read of a TLS handshake. With TLS 1.2, that
@@ -68,7 +67,7 @@ func TestDemotedClosesWithoutError(t *testing.T) {
 	c.do("SET a 1", "+OK\r\n")
 	role.Store(uint32(IsReplica | RefusesWrites | Demoted))
 	c.send("GET a", "SET a 2", "GET a")
-	c.want("$1\r\n1\r\n")
+	c.want("$1\r\n1\r\n+OK\r\n$1\r\n2\r\n")
 	c.closed()
 	dial(t, addr).do("SET a 2", "-READONLY") // This client has not been promised a primary.
 }

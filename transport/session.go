@@ -76,11 +76,12 @@ type Session struct {
 
 	// Shared with other goroutines.
 	quiet       atomic.Bool              // the janitor found it idle, and no input came since
-	retired     atomic.Bool              // close after the running command; see Retire
+	retired     atomic.Bool              // close after the commands that have arrived; see Retire
 	tracks      atomic.Bool              // CLIENT TRACKING is on
 	regionLink  atomic.Bool              // it has authenticated as a guest
 	writing     atomic.Bool              // see beginWrite
 	sawPrimary  bool                     // the server was a primary at one of its commands
+	retiredAt   time.Time                // when the session noticed that it is retired
 	lateChecked int64                    // see mayBeLate
 	sentUnit    atomic.Int64             // when the last batch was sent, in monotonic ns
 	blocked     atomic.Pointer[blockage] // what the session is waiting for
@@ -195,6 +196,12 @@ func (s *Session) read() (came, idle bool) {
 				return false, false
 			}
 			wait = wait && s.in.start < len(s.in.buf)
+		} else if s.retired.Load() {
+			if s.overdue() {
+				return false, false
+			}
+			s.conn.SetReadDeadline(s.retiredAt.Add(cutoffAfter))
+			wait = wait && s.in.start < len(s.in.buf)
 		}
 		n, err := s.in.receive(wait)
 		if n > 0 {
@@ -212,10 +219,7 @@ func (s *Session) read() (came, idle bool) {
 			s.in.shrink()
 			s.batch.unit.Ops, s.out.Buf, s.batch.side.Buf = nil, nil, nil
 			s.conn.SetReadDeadline(time.Time{})
-			if s.retired.Load() {
-				return false, false
-			}
-			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 && !s.srv.closing.Load() {
+			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 && !s.srv.closing.Load() && !s.retired.Load() {
 				return false, true
 			}
 		case errors.Is(err, errNoTurn): // the session or the server is closing
@@ -250,6 +254,7 @@ func (s *Session) more(left *int) bool {
 
 // round runs all complete commands that have arrived and writes their replies.
 func (s *Session) round() bool {
+	defer s.endWrite()
 	s.out.queue.begin()
 	s.out.placeMessages()
 	s.sendAway()
@@ -284,7 +289,7 @@ func (s *Session) round() bool {
 		if s.out.due() && !s.write() {
 			return false
 		}
-		if s.srv.cutoff.Load() || s.retired.Load() {
+		if s.srv.cutoff.Load() || s.overdue() {
 			s.ending = true
 		}
 		lim.unauth = s.auth.mustAuth()

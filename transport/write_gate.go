@@ -34,12 +34,13 @@ func (s *Server) writeGate() WriteGate {
 	return s.opts.Writes
 }
 
-// beginWrite reports whether the session may write, and if so, counts it as writing until endWrite.
+// beginWrite reports whether the session may write, and if so, counts it as writing until endWrite. That
+// follows at the end of the round, so that the gate never stops a pipeline between two of its writes.
 func (s *Session) beginWrite() bool {
-	s.endWrite()
-	admitted := s.srv.writeGate().BeginWrite()
-	s.writing.Store(admitted)
-	return admitted
+	if !s.writing.Load() && s.srv.writeGate().BeginWrite() {
+		s.writing.Store(true)
+	}
+	return s.writing.Load()
 }
 
 func (s *Session) endWrite() {
@@ -48,21 +49,17 @@ func (s *Session) endWrite() {
 	}
 }
 
-// runWrites runs a batch with a write once the gate admits it. It reports false instead if the session
-// has ended, or if its client has left while the batch waited (abandoned.go).
+// runWrites runs a batch with a write once the gate admits it. It reports false instead if the client has
+// left while the batch waited (abandoned.go). Callers may hold offsets into the unwritten replies.
 func (s *Session) runWrites() bool {
 	waited := false
 	if !s.beginWrite() {
 		began := time.Now()
-		if !s.write() { // The client would resend the commands whose replies are still here.
-			return false
-		}
 		for !s.beginWrite() {
 			time.Sleep(min(time.Millisecond+time.Since(began)/4, abandonedAfter/10))
 		}
 		waited = time.Since(began) >= abandonedAfter
 	}
-	defer s.endWrite()
 	if (s.mayBeLate(s.srv.writeGate().Deposed()) || waited) && s.left() {
 		return false
 	}
