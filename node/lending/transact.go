@@ -429,14 +429,16 @@ func (l *Coordinator) runUnits(r *prepared, units []*fsm.Unit) ([]fsm.Outcome, e
 // notRun handles a batch that the coordinating shard did not report as run. If the batch may have
 // run, it returns store.ErrUncertain. Otherwise it releases the locks and returns the cause.
 func (l *Coordinator) notRun(r *prepared, outcomes []fsm.Outcome, err error) error {
+	// A batch from a read-only replica counts as a read, so its request may have been sent twice.
+	repeated := slices.ContainsFunc(r.members, func(m *member) bool { return m.s.ReadOnly })
 	switch {
-	case err == nil && outcomes[0] == fsm.TxOver:
+	case err == nil && outcomes[0] == fsm.TxOver && !repeated:
 		// Recovery has aborted it while this node was silent. No earlier attempt can have committed,
-		// because a request is repeated only if it was not executed.
+		// because a write is repeated only if it was not executed.
 		l.ticks.forget(r.tx.Home)
 		l.resolveLocks(r.tx, r.participants)
 		return errRetry
-	case errors.Is(err, store.ErrUncertain), err == nil && outcomes[0] == fsm.TxUnknown:
+	case errors.Is(err, store.ErrUncertain), err == nil && (outcomes[0] == fsm.TxUnknown || outcomes[0] == fsm.TxOver):
 		l.ticks.forget(r.tx.Home)
 		if !l.neverRan(r.tx, &r.loans[0]) {
 			return store.ErrUncertain

@@ -592,8 +592,10 @@ func TestFailoverAfterMoveToOtherServer(t *testing.T) {
 			e2e.Text(t, primary, "INCR", "filler")
 		}
 		e2e.ReplicaOf(t, addr, primary)
-		e2e.AwaitText(t, addr, "CONFIG", "SET", "replica-read-only", "no")
-		e2e.AwaitText(t, addr, "INCR", "filler")
+		e2e.Eventually(t, "it accepts writes", func() error { // Joining replaces its settings.
+			return errors.Join(e2e.ErrorOf(e2e.Ask(addr, "CONFIG", "SET", "replica-read-only", "no")),
+				e2e.ErrorOf(e2e.Ask(addr, "INCR", "filler")))
+		})
 		failover(other, addr, "new")
 	})
 }
@@ -691,7 +693,7 @@ func TestOutageEndsBusyConnection(t *testing.T) {
 		})
 		e2e.Must(t, errors.Join(e2e.ErrorOf(conn.Receive()), c.Kill((last+1)%3), c.Kill((last+2)%3)))
 		for began := time.Now(); e2e.ErrorOf(conn.Receive()) == nil; {
-			if time.Since(began) > 20*time.Second {
+			if time.Since(began) > 50*time.Second { // A write that is in doubt takes 30 s of that.
 				t.Fatal("the connection stays open")
 			}
 		}

@@ -2,6 +2,8 @@ package explore
 
 import (
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/rules"
@@ -17,6 +19,11 @@ func NewFailovers(seed uint64) *Plan {
 		p = NewPlan(r.Uint64())
 	}
 	p.Seed, p.Certain, p.Rounds, p.Faults, p.Lasting, p.Outages = seed, true, 1, nil, nil, nil
+	// With so short a log, a node gets a snapshot in place of the entry that would tell it an outcome.
+	p.Knobs = slices.DeleteFunc(p.Knobs, func(k string) bool {
+		name, _, _ := strings.Cut(k, "=")
+		return name == "snapshot-bytes" || name == "trailing-entries" || name == "last-entries"
+	})
 	const recovery = 6 * time.Second // A node has then rejoined.
 	for at := between(r, 0, 2*time.Second); at < faultPeriod; at += recovery {
 		down := drawFault(r, []string{"crash", "crash", "restart"})

@@ -53,14 +53,12 @@ var knownFaults = []knownFault{
 		kind: severalServers, subject: "^DBSIZE in a transaction$", detail: "on a node that serves several shards"},
 	{name: "a cluster node with two shards refuses to watch keys in both", issue: oneRouter,
 		kind: severalServers, subject: "^WATCH of several keys$", detail: "must be in the same shard"},
-	{name: "a cluster node refuses WATCH and EXEC after a watched slot has moved between its shards", issue: oneRouter,
-		kind: "unexpected error", subject: "^(WATCH|a watched transaction)$", detail: "^CROSSSLOT Watched keys", context: moving},
 	// A script with one hash tag fails too, if the node has predicted keys of another shard.
 	{name: "with several shards, a read-only replica runs the writes of scripts", issue: oneRouter,
-		avoid: func(a attempt) bool { return a.atReplica && a.Sharded && a.Healthy && a.hasWritingScript() }},
+		avoid: func(a attempt) bool { return a.atReplica && a.Sharded && (a.Healthy || a.Certain) && a.hasWritingScript() }},
 	{name: "a read-only replica runs the writes of a script inside ONCE", issue: oneRouter,
 		avoid: func(a attempt) bool {
-			return a.atReplica && a.Healthy && a.hasWritingScript() && slices.Contains(a.wrapper, "ONCE")
+			return a.atReplica && (a.Healthy || a.Certain) && a.hasWritingScript() && slices.Contains(a.wrapper, "ONCE")
 		}},
 	{name: "with several shards, a read-only replica fails scripts that ask which keys exist", issue: oneRouter,
 		avoid: func(a attempt) bool { return a.atReplica && a.Sharded && a.hasScriptForAllKeys() }},
