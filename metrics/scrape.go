@@ -30,7 +30,8 @@ var (
 	descLog     = groupDesc("log_bytes", "Size of the Raft log entries written since the last snapshot, in bytes.")
 	descKeys    = groupDesc("keys", "Number of keys in this node's replica of the shard.")
 	descContact = groupDesc("last_contact_seconds", "Time since this replica last heard from the shard's primary.")
-	descLag     = groupDesc("replica_lag_seconds", "At the shard's primary, how long its slowest replica takes to store a write.")
+	descLag     = prometheus.NewDesc("quorate_group_replica_lag_seconds",
+		"At the shard's primary, how long its slowest replica takes to store a write.", []string{"group"}, nil)
 
 	descClients  = serverDesc("clients", "Connected clients.")
 	descTotal    = serverDesc("clients_total", "Client connections since the server started.")

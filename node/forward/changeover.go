@@ -79,7 +79,10 @@ func (fw *Forwarder) EndWrite() { fw.changeover.running.Add(-1) }
 
 // PrepareTransfer implements store.ReplicaOptions.PrepareTransfer for the first shard.
 func (fw *Forwarder) PrepareTransfer(ctx context.Context) (done func(moved bool)) {
-	c := &fw.changeover
+	return fw.changeover.prepare(ctx)
+}
+
+func (c *changeover) prepare(ctx context.Context) (done func(moved bool)) {
 	c.planned.Add(1)
 	var delay time.Duration
 	if c.listened() {
