@@ -55,7 +55,9 @@ var knownFaults = []knownFault{
 		kind: severalServers, subject: "^WATCH of several keys$", detail: "must be in the same shard"},
 	// A script with one hash tag fails too, if the node has predicted keys of another shard.
 	{name: "with several shards, a read-only replica runs the writes of scripts", issue: oneRouter,
-		avoid: func(a attempt) bool { return a.atReplica && a.Sharded && (a.Healthy || a.Certain) && a.hasWritingScript() }},
+		avoid: func(a attempt) bool {
+			return a.atReplica && a.Sharded && (a.Healthy || a.Certain) && a.hasWritingScript()
+		}},
 	{name: "a read-only replica runs the writes of a script inside ONCE", issue: oneRouter,
 		avoid: func(a attempt) bool {
 			return a.atReplica && (a.Healthy || a.Certain) && a.hasWritingScript() && slices.Contains(a.wrapper, "ONCE")
