@@ -49,6 +49,7 @@ const outagePause = 100 * time.Millisecond
 func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
 	u := s.newUnit(&s.out.Writer, op)
 	u.Waiter, u.Abandoned = s.newWaiter(&op), s.abandoned
+	s.endWrite() // The earlier replies were sent before the wait, so the gate may stop this attempt.
 	err := store.ErrNotLeader
 	if !op.Writes() || s.beginWrite() {
 		err = s.doPermitted(g, &u)
