@@ -722,12 +722,12 @@ func TestClusterAsRedis(t *testing.T) {
 		1> CLUSTER SETSLOT 1 NODE {id2}
 		1> CLUSTER SETSLOT 1 NODE {id4}
 		1> CLUSTER RESET
-		1> SPUBLISH LOW x
-		2> SPUBLISH LOW x
-		4> SPUBLISH LOW x
 		2> SSUBSCRIBE LOW
 		4> SSUBSCRIBE LOW
 		4> SUNSUBSCRIBE LOW
+		1> SPUBLISH LOW x
+		2> SPUBLISH LOW x
+		4> SPUBLISH LOW x
 		1> DEL LOW
 	`))
 	p.ours.later(t, low)
