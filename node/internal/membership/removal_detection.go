@@ -25,9 +25,9 @@ func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
 	return append(dst, 0)
 }
 
-// isGone reports whether a node has left for good. One that another has replaced at its address keeps its
-// votes until that node has caught up. If it returns before then, it is needed as long as another voter
-// is missing.
+// isGone reports whether a node was permanently removed. A replaced node keeps its votes until its
+// successor has caught up. If it returns before then, it counts as removed only if all other voters
+// are connected.
 func (rm *Removal) isGone(m *slots.Map, id string) bool {
 	if !slices.Contains(m.Gone, id) {
 		return false
