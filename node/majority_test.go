@@ -58,15 +58,16 @@ func TestLogsWhatItWaitsFor(t *testing.T) {
 		}
 		defer n.Close()
 		log = ""
+		const reason = "no answer from 127.0.0.1:7, 127.0.0.1:8: " // A busy node first logs another.
 		c.wait("it says what it needs to form a cluster", func() bool {
 			log += heard()
-			return strings.Contains(log, "no answer from 127.0.0.1:7, 127.0.0.1:8: ")
+			return strings.Contains(log, reason)
 		})
 		c.wait("its status gives the same reason", func() bool {
-			return strings.Contains(n.Placement.Redundancy().Reason, "no answer from 127.0.0.1:7, 127.0.0.1:8: ")
+			return strings.Contains(n.Placement.Redundancy().Reason, reason)
 		})
 		time.Sleep(time.Second)
-		if log += heard(); strings.Count(log, "waiting to form") != 1 {
+		if log += heard(); strings.Count(log, reason) != 1 {
 			t.Error(log)
 		}
 	})
