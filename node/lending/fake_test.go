@@ -61,6 +61,7 @@ type fakeGroup struct {
 	paused     bool // It refuses locks, as during a slot migration.
 	backlog    bool // It rejects transactions, because too many write-backs are pending.
 	full       bool // It refuses single transactions for lack of memory.
+	resent     bool // It receives the next transaction twice, and only the second answer arrives.
 	rejections int  // How often it has rejected a transaction because of paused or backlog.
 	inquiries  int  // The number of calls of Outcome.
 
@@ -606,10 +607,17 @@ func (g led) TakeBack(id string, number uint64, changed []fsm.HeldKey) error {
 func (s fakeShard) Do(u *fsm.Unit) error {
 	time.Sleep(s.slow)
 	s.mu.Lock()
-	at := s.leader
+	at, resent := s.leader, s.resent && u.Borrowed() != nil
+	s.resent = s.resent && !resent
 	s.mu.Unlock()
 	if at == nil || s.from.isDead() || u.Borrowed() != nil && s.fails() {
 		return store.ErrNotLeader
+	}
+	if resent {
+		if err := s.do(at, u); err != nil {
+			return err
+		}
+		u.Reply.Buf = nil
 	}
 	return s.do(at, u)
 }

@@ -1,6 +1,7 @@
 package lending
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/poll"
 )
 
@@ -114,6 +116,29 @@ func TestPaymentsLost(t *testing.T) {
 			g.forgetful = 2
 		}
 		checkCommands(t, func(i int) *Coordinator { return c.nodes[i%3].l })
+		c.settled()
+	})
+}
+
+// TestResentRequestRunsOnce checks that a transaction is not repeated if its request may have been
+// sent twice, as those of read-only replicas are. The second one finds it decided.
+func TestResentRequestRunsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFake(t, 3, 3)
+		for _, g := range c.groups {
+			g.resent = true
+		}
+		script := command("EVAL", "redis.call('incr',KEYS[1]) redis.call('incr',KEYS[2])", "2", "a", "b")
+		u := &fsm.Unit{Ops: []fsm.Op{script}, Reply: &resp.Writer{Proto: 2}, ReadOnly: true}
+		if err := c.nodes[0].l.Do(u); !errors.Is(err, store.ErrUncertain) {
+			t.Errorf("the script returned %v", err)
+		}
+		for _, g := range c.groups {
+			g.resent = false
+		}
+		if got := run(c.nodes[0].l, "MGET a b"); got != "*2 $1 1 $1 1" {
+			t.Errorf("the counters are %s", got)
+		}
 		c.settled()
 	})
 }
