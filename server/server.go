@@ -215,7 +215,7 @@ func (s *server) buildClients() {
 	s.clients = transport.New(s.clientOptions())
 	clients := s.clients
 	n.ServeStreams(clients.ServeOperator)
-	n.Forwarder.SuspendPopsWith(clients.SuspendPops)
+	n.Forwarder.FinishWritesWith(clients.FinishWrites)
 	n.WhenClustered(func() { clients.NumberFrom(n.Forwarder.FirstClient()) })
 	adm.ACL().FollowUsers(clients)
 	if !n.Router.Cluster() {

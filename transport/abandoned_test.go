@@ -73,30 +73,3 @@ func TestAbandonedInNetwork(t *testing.T) {
 	eventually(t, "its session ends", func() bool { return s.Stats().Connected == 1 })
 	stays.do("rpush l after", ":2\r\n")
 }
-
-// closedGate admits no write until it is opened.
-type closedGate struct {
-	openGate
-	asked, open atomic.Bool
-}
-
-func (g *closedGate) BeginWrite() bool {
-	g.asked.Store(true)
-	return g.open.Load()
-}
-
-// TestGateHoldsWholePipeline holds a transaction whose reply is assembled from two sources. Once the first
-// write of a pipeline has passed the gate, the others do not wait.
-func TestGateHoldsWholePipeline(t *testing.T) {
-	gate, g := new(closedGate), newFakeGroup(fsm.Options{})
-	g.gate = make(chan struct{})
-	_, addr := startServer(t, Options{Router: plainRouter{g}, Writes: gate})
-	c := dial(t, addr)
-	c.send("multi", "incr n", "publish c m", "ping", "exec", "client setname x", "incr n")
-	eventually(t, "it waits", gate.asked.Load)
-	gate.open.Store(true)
-	eventually(t, "it runs", func() bool { return g.waiting.Load() == 1 })
-	gate.open.Store(false)
-	close(g.gate)
-	c.want("+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n:1\r\n:0\r\n+PONG\r\n+OK\r\n:2\r\n")
-}

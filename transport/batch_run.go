@@ -108,22 +108,24 @@ const partsTogether = 5 * time.Millisecond
 
 // flush sends the batch to its shard, waits for the replies and empties it. The shard may run it in
 // several parts. After large replies, the next part waits until the client has taken them.
-func (s *Session) flush() {
+//
+// It returns false if the session has been killed. Some of the batch may then have been dropped, so
+// no later command may have an effect.
+func (s *Session) flush() bool {
 	b := &s.batch
 	var written time.Time // when the client last got replies of this batch
 	for len(b.unit.Ops) > 0 {
 		// Skip reads for a client that is gone. Their replies may be large and come from another
 		// node.
-		if s.gone.Load() && !b.unit.Writes() {
+		if s.killed.Load() || s.gone.Load() && !b.unit.Writes() {
 			b.drop(len(b.unit.Ops))
-			return
+			break
 		}
 		if !b.unit.Writes() {
 			s.runUnit()
 		} else if !s.runWrites() {
 			s.killed.Store(true)
-			b.drop(len(b.unit.Ops))
-			return
+			continue
 		}
 		if written.IsZero() {
 			written = s.used
@@ -133,9 +135,9 @@ func (s *Session) flush() {
 		}
 		if written = s.used; !s.write() {
 			s.killed.Store(true)
-			b.drop(len(b.unit.Ops))
 		}
 	}
+	return !s.killed.Load()
 }
 
 // runUnit runs the batch. A read-only batch may stop early if its replies are large.

@@ -124,7 +124,10 @@ func (s *Session) runConn(node *Node, args [][]byte) {
 	c := node.Item.Conn
 	s.admitted.forget()
 	if !c.Pure {
-		if s.flush(); s.pipeline.refusing() {
+		if !s.flush() {
+			return
+		}
+		if s.pipeline.refusing() {
 			s.reject(node, s.pipeline.refusal())
 			return
 		}

@@ -13,8 +13,8 @@ import (
 // A session therefore ends in these steps:
 //
 //  1. It withdraws its blocked command. If that has been served meanwhile, it sends the reply.
-//  2. It runs the commands that have arrived, and waits for the rest of an incomplete one. Libraries
-//     repeat a whole pipeline if the connection closes in the middle of its replies.
+//  2. It runs the commands that have arrived, and waits for the rest of an incomplete command or
+//     pipeline (pipeline.go).
 //  3. It closes the sending side of its connection, and discards input until the replies have arrived.
 //     A socket that is closed with unread input sends a reset, which discards its unsent replies.
 //

@@ -63,8 +63,9 @@ func (s *Session) keyless(node *Node, args [][]byte) {
 	case len(parts) == 1 && walk.epoch == 0:
 		s.addCommand(node, args, &slotLocation{slot: -1, group: parts[0].Group, stale: !parts[0].Led})
 	default:
-		s.flush()
-		s.observed(node.Spec, func() { s.fanOut(name, node, args, parts, walk) })
+		if s.flush() {
+			s.observed(node.Spec, func() { s.fanOut(name, node, args, parts, walk) })
+		}
 	}
 }
 

@@ -244,7 +244,9 @@ func (s *Session) executeTx(tx transaction) {
 	}
 	if g == nil {
 		// There are only connection commands, and no watched keys.
-		s.settle()
+		if s.settle(); s.killed.Load() {
+			return
+		}
 		s.Array(len(tx.queue))
 		for i := range tx.queue {
 			s.runQueued(&tx.queue[i])

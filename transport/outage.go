@@ -21,38 +21,9 @@ import (
 
 const errOutage = "LOADING The node cannot reach a primary, nothing was executed"
 
-// The protocol does not show where a pipeline ends, and it may arrive in parts. If the input stops between
-// two commands, the session assumes that the next part continues the pipeline, unless:
-//
-//   - The client has paused for pipelineGap.
-//   - The last command was EXEC.
-//   - Both parts are smaller than smallPart. Libraries split only large pipelines: redis-py does so after
-//     6,000 bytes, and around a larger command.
-//
-// A busy worker never pauses, and would exit on -TRYAGAIN without the last two rules.
-const (
-	pipelineGap = 100 * time.Millisecond
-	smallPart   = 4 << 10
-)
-
 // pipelineLimit is how long a pipeline may continue to arrive while it is being refused. A client that
 // never waits for its replies, such as a busy ioredis, must leave the node too.
 const pipelineLimit = 5 * time.Second
-
-// pipeline describes the commands that the client may have sent without waiting for their replies.
-// Offsets count the bytes that the session has read.
-type pipeline struct {
-	wrote    time.Time // When the last of them that may have had an effect began, or zero.
-	wroteAt  int64     // The offset at the end of that command's round.
-	received bool      // checkPipeline has read input that is not parsed yet.
-
-	partAt     int64 // The offset at which the current part began.
-	afterSmall bool  // The part before it was small.
-	execEnd    int64 // The offset after the last EXEC.
-
-	refusedAt    time.Time // When one of them found no primary, or zero.
-	refusedAfter int64     // The offset at that time.
-}
 
 // refusing reports whether the session refuses all further commands.
 func (p *pipeline) refusing() bool { return !p.refusedAt.IsZero() }
@@ -63,19 +34,6 @@ func (p *pipeline) refusal() string {
 		return errOutage
 	}
 	return errNoLeader
-}
-
-// endPart is called once the current part is known up to the offset end. If that part has begun a new
-// pipeline, it forgets the writes of earlier parts.
-func (p *pipeline) endPart(end int64) {
-	if p.afterSmall && end-p.partAt < smallPart && p.wroteAt <= p.partAt && !p.refusing() {
-		p.wrote = time.Time{}
-	}
-}
-
-// noteEffect records that a command may have had an effect.
-func (s *Session) noteEffect(began time.Time) {
-	s.pipeline.wrote, s.pipeline.wroteAt = began, s.in.received
 }
 
 // noPrimary reports whether err means that nothing was executed, because the node has found no primary
@@ -100,6 +58,9 @@ func (s *Session) refusesPipeline(err error) bool {
 // are sent, so that it does not mistake the client's answer to them for a part of the pipeline.
 func (s *Session) checkPipeline() {
 	p := &s.pipeline
+	if p.received = !s.ending && s.awaitPart(); p.received {
+		return
+	}
 	if !p.refusing() && (p.wrote.IsZero() || time.Since(p.wrote) < pipelineGap) {
 		return
 	}
@@ -112,17 +73,4 @@ func (s *Session) checkPipeline() {
 	case p.wrote.IsZero(), s.in.received == p.refusedAfter, time.Since(p.refusedAt) >= pipelineLimit:
 		s.ending = true
 	}
-}
-
-// resumePipeline begins a part with the n bytes that were just read, unless they continue a command.
-func (s *Session) resumePipeline(n int) {
-	p, at := &s.pipeline, s.in.parsed()
-	if at != s.in.received-int64(n) {
-		return
-	}
-	p.endPart(at)
-	if !p.wrote.IsZero() && (at == p.execEnd && !p.refusing() || time.Since(s.used) >= pipelineGap) {
-		p.wrote = time.Time{}
-	}
-	p.afterSmall, p.partAt = at-p.partAt < smallPart, at
 }

@@ -117,7 +117,7 @@ func TestPartsOfLargePipeline(t *testing.T) {
 			s := &Session{used: time.Now()}
 			for i, n := range c.parts {
 				s.in.buf, s.in.received = make([]byte, n), s.in.received+int64(n)
-				if s.resumePipeline(n); i == 0 {
+				if s.beginPart(n); i == 0 {
 					s.noteEffect(time.Now())
 				}
 			}

@@ -32,6 +32,20 @@ func TestRetire(t *testing.T) {
 	dial(t, addr).do("GET a", "$1\r\n2\r\n")
 }
 
+// TestRetireBetweenParts retires a client between two parts of a pipeline. It would repeat the first
+// part if it got no reply to the second.
+func TestRetireBetweenParts(t *testing.T) {
+	allowSlowParts(t)
+	s, _, addr := plainServer(t)
+	c, idle := dial(t, addr), dial(t, addr)
+	idle.do("PING", "+PONG\r\n")
+	c.do(largePart, "+OK\r\n")
+	s.Retire()
+	idle.closed()
+	c.do("INCR n", ":1\r\n")
+	c.closed()
+}
+
 // TestRetireAtEndOfHandshake calls Retire after the last read of a TLS handshake. With TLS 1.2, that
 // is when the server creates the session ticket.
 func TestRetireAtEndOfHandshake(t *testing.T) {

@@ -80,8 +80,10 @@ type Session struct {
 	tracks      atomic.Bool              // CLIENT TRACKING is on
 	regionLink  atomic.Bool              // it has authenticated as a guest
 	writing     atomic.Bool              // see beginWrite
+	hurried     atomic.Int64             // when FinishWrites found it writing, in monotonic ns, or 0
 	sawPrimary  bool                     // the server was a primary at one of its commands
 	retiredAt   time.Time                // when the session noticed that it is retired
+	lastDeposed int64                    // WriteGate.Deposed when it began to write
 	lateChecked int64                    // see mayBeLate
 	sentUnit    atomic.Int64             // when the last batch was sent, in monotonic ns
 	blocked     atomic.Pointer[blockage] // what the session is waiting for
@@ -160,6 +162,7 @@ func (s *Session) Server() *Server { return s.srv }
 // rest of a read. After a reply, the next commands have usually arrived, so the poller is not
 // needed.
 func (s *Session) serve() (idle bool) {
+	defer s.endWrite()
 	s.out.queue.rest()
 	for !s.ending && !s.killed.Load() {
 		if came, idle := s.read(); !came {
@@ -169,7 +172,7 @@ func (s *Session) serve() (idle bool) {
 			return false
 		}
 	}
-	if s.relayed != nil {
+	if s.endWrite(); s.relayed != nil {
 		s.relay()
 	}
 	return false
@@ -185,11 +188,12 @@ func (s *Session) inputLimit() int64 {
 
 // read waits for input. If none came, the connection has ended or is idle.
 func (s *Session) read() (came, idle bool) {
-	if s.pipeline.received {
-		s.pipeline.received = false
-		return true, false
-	}
 	for {
+		came := s.pipeline.received || s.awaitPart()
+		s.pipeline.received = false
+		if s.keepWriting(); came {
+			return true, false
+		}
 		wait := !s.gone.Load()
 		if s.srv.closing.Load() { // See drain.go.
 			if s.conn.SetReadDeadline(time.Time{}); s.srv.cutoff.Load() {
@@ -205,7 +209,11 @@ func (s *Session) read() (came, idle bool) {
 		}
 		n, err := s.in.receive(wait)
 		if n > 0 {
-			if s.resumePipeline(n); s.quiet.Load() {
+			s.notePause(n)
+			if s.beginPart(n); s.pipeline.wrote.IsZero() {
+				s.endWrite()
+			}
+			if s.quiet.Load() {
 				s.quiet.Store(false)
 			}
 			return true, false
@@ -216,6 +224,7 @@ func (s *Session) read() (came, idle bool) {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			// Another goroutine has interrupted the read, such as the janitor for an idle
 			// connection.
+			s.notePause(0)
 			s.in.shrink()
 			s.batch.unit.Ops, s.out.Buf, s.batch.side.Buf = nil, nil, nil
 			s.conn.SetReadDeadline(time.Time{})
@@ -254,7 +263,6 @@ func (s *Session) more(left *int) bool {
 
 // round runs all complete commands that have arrived and writes their replies.
 func (s *Session) round() bool {
-	defer s.endWrite()
 	s.out.queue.begin()
 	s.out.placeMessages()
 	s.sendAway()

@@ -35,7 +35,7 @@ const (
 type changeover struct {
 	enabled atomic.Bool
 	ask     atomic.Pointer[func() bool]
-	suspend atomic.Pointer[func()]
+	finish  atomic.Pointer[func()]
 	deposed atomic.Int64 // When the last unplanned loss of the role was noticed, in monotonic ns.
 	planned atomic.Int32 // Transfers in progress.
 	running atomic.Int64 // Batches that were admitted and have not ended.
@@ -53,8 +53,8 @@ func (fw *Forwarder) Listen(on bool) { fw.changeover.enabled.Store(on) }
 // Listen is off at a change of primary, because a client may just have subscribed at another node.
 func (fw *Forwarder) ConfirmListenWith(ask func() bool) { fw.changeover.ask.Store(&ask) }
 
-// SuspendPopsWith sets the function that withdraws the waits of this node's blocked writes.
-func (fw *Forwarder) SuspendPopsWith(suspend func()) { fw.changeover.suspend.Store(&suspend) }
+// FinishWritesWith sets the function that brings this node's blocked writes and pipelines to an end.
+func (fw *Forwarder) FinishWritesWith(finish func()) { fw.changeover.finish.Store(&finish) }
 
 // Deposed implements transport.WriteGate.
 func (fw *Forwarder) Deposed() int64 { return fw.changeover.deposed.Load() }
@@ -92,8 +92,8 @@ func (c *changeover) prepare(ctx context.Context) (done func(moved bool)) {
 		defer cancel()
 		// A pop that is about to block is found by a later round.
 		for pause := time.Millisecond; c.running.Load() > 0; pause = min(2*pause, finishTimeout/20) {
-			if suspend := c.suspend.Load(); suspend != nil {
-				(*suspend)()
+			if finish := c.finish.Load(); finish != nil {
+				(*finish)()
 			}
 			if !retry.Sleep(ctx, pause) {
 				break
