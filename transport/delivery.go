@@ -131,13 +131,18 @@ func (l Listeners) Any() bool {
 }
 
 // Disconnect closes the connections of all subscribers and tracking clients, which is how they
-// learn that they may have missed messages. It must not take the tracker's lock, which is held while
-// Delivery is called.
+// learn that they may have missed messages. They get no further messages, but do get the replies that
+// they are owed, because they would repeat those commands. It must not take the tracker's lock, which
+// is held while Delivery is called.
 func (l Listeners) Disconnect(reason string) {
 	closed := 0
 	for _, c := range l.srv.sessions.all() {
 		if c.subs.any() || c.tracks.Load() {
-			c.kill()
+			if c.tracks.Load() && c.blocked.Load() != nil { // A pop in doubt can keep it open for long.
+				c.out.queue.notify(keysMessage(nil).own())
+			}
+			c.out.queue.refuseMessages()
+			go c.retire() // It takes a shard's lock, which the caller may hold.
 			closed++
 		}
 	}

@@ -76,6 +76,7 @@ type outputQueue struct {
 	running    bool      // The session is running commands.
 	replyFirst bool      // A blocked command has been served, and its reply must precede new messages.
 	sending    bool      // A goroutine is writing the queue.
+	deaf       bool      // Further messages are discarded.
 	closed     bool      // All further output is discarded.
 	overSince  time.Time // When the soft limit was exceeded, or zero.
 
@@ -94,7 +95,7 @@ func (q *outputQueue) init(client *connection, limit func() outputLimit, lowMemo
 func (q *outputQueue) notify(m *message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closed {
+	if q.closed || q.deaf {
 		return
 	}
 	b := m.in(q.proto)
@@ -107,6 +108,13 @@ func (q *outputQueue) notify(m *message) {
 		q.evict("the node has reached its memory limit, and this client is not reading its messages")
 	}
 	q.startSending()
+}
+
+// refuseMessages discards all messages that are added from now on.
+func (q *outputQueue) refuseMessages() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.deaf = true
 }
 
 // exhaustsMemory reports whether many messages are waiting, and the process is about to run out of

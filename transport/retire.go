@@ -15,16 +15,20 @@ import (
 // command is withdrawn without a reply. Retire does not wait for the sessions.
 func (s *Server) Retire() {
 	for _, c := range s.sessions.all() {
-		if k := c.kind(); k != typeNormal && k != typePubSub || c.auth.operator {
-			continue
+		if k := c.kind(); (k == typeNormal || k == typePubSub) && !c.auth.operator {
+			c.retire()
 		}
-		c.retired.Store(true)
-		if b := c.blocked.Load(); b != nil {
-			(*b).End(fsm.Deposed)
-			continue
-		}
-		c.interrupt()
 	}
+}
+
+// retire closes one connection as Retire does. It is safe for concurrent use.
+func (s *Session) retire() {
+	s.retired.Store(true)
+	if b := s.blocked.Load(); b != nil {
+		(*b).End(fsm.Deposed)
+		return
+	}
+	s.interrupt()
 }
 
 // currentRole returns the role for the session's next command. For a client that has known this server as

@@ -32,6 +32,23 @@ func TestRetire(t *testing.T) {
 	dial(t, addr).do("GET a", "$1\r\n2\r\n")
 }
 
+// TestDisconnectDeliversReply disconnects a subscriber that has missed messages while its write runs.
+func TestDisconnectDeliversReply(t *testing.T) {
+	s, g, addr := plainServer(t)
+	c := dial(t, addr)
+	c.send("HELLO 3", "SUBSCRIBE a")
+	c.value()
+	c.value()
+	g.gate = make(chan struct{})
+	c.send("INCR n")
+	eventually(t, "the write is under way", func() bool { return g.waiting.Load() == 1 })
+	ListenersOf(s).Disconnect("test")
+	ListenersOf(s).Deliver(false, []byte("a"), []byte("after the gap"))
+	close(g.gate)
+	c.want(":1\r\n")
+	c.closed()
+}
+
 // TestRetireBetweenParts retires a client between two parts of a pipeline. It would repeat the first
 // part if it got no reply to the second.
 func TestRetireBetweenParts(t *testing.T) {
