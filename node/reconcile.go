@@ -77,6 +77,7 @@ func (n *Node) reconcileLoop() {
 		calls = n.Replacement.ProbeMissing(m)
 		n.Health.TransferIfDiskFull(ctx, m)
 		n.Health.TransferIfDiskSlow(ctx, m)
+		n.Health.TransferIfLinkBroken(m)
 		w.Check(ctx, m)
 	}
 }

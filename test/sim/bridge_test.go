@@ -2,13 +2,16 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/flaky"
+	"github.com/quorate/quorate/test/seeds"
 )
 
 // TestBridge: two nodes can't reach each other, and a third reaches both. Clients reach all of them, so each node sends them to the
@@ -76,6 +79,49 @@ func bridge(t *testing.T, nodes int) {
 			t.Errorf("%s counts as failed, and most nodes reach it", node.Host)
 		}
 	}
+}
+
+// TestBridgeInPlainMode breaks the link between the primaries of two shards. The third node takes over
+// both, so that all nodes serve all keys without an error. The shards return when the link does.
+func TestBridgeInPlainMode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, seeds.New(t), func(_ int, o *node.Options) { o.Plain, o.InitialGroups = true, 3 })
+		defer c.close()
+		primaries := func() (leads [3]int) {
+			for i := range leads {
+				for _, g := range c.nodeAt(i).Groups() {
+					if g.Serving() != 0 {
+						leads[i]++
+					}
+				}
+			}
+			return leads
+		}
+		c.wait("the cluster is complete", time.Minute, func() bool { return c.served() && c.complete() })
+		c.wait("two nodes are primaries", time.Minute, func() bool { leads := primaries(); return slices.Max(leads[:]) < 3 })
+		leads := primaries()
+		bridge := slices.Index(leads[:], slices.Min(leads[:]))
+		a, b := c.members[(bridge+1)%3].name, c.members[(bridge+2)%3].name
+		c.net.Cut(a, b)
+		c.net.Cut(b, a)
+		for n := 1; n <= 20; n++ {
+			var replies []<-chan string
+			for i := range 30 {
+				replies = append(replies, c.later(i%3, fmt.Sprint("INCR key", i)))
+			}
+			for i, reply := range replies {
+				if got := <-reply; got != fmt.Sprintf(":%d\r\n", n) {
+					t.Fatalf("write %d of key %d got %q", n, i, got)
+				}
+			}
+			if leads := primaries(); leads[bridge] != 3 {
+				t.Fatalf("after write %d, the nodes lead %v shards", n, leads)
+			}
+			time.Sleep(time.Second)
+		}
+		c.net.Rejoin(a)
+		c.wait("a shard returns", time.Minute, func() bool { return primaries()[bridge] < 3 })
+	})
 }
 
 // TestSilentNode: a machine without power closes no connection, and counts as failed nevertheless.

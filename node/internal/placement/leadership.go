@@ -45,6 +45,7 @@ type (
 	leadershipSteps  interface{ Busy(group uint32) bool }
 	leadershipHealth interface {
 		lacksRoom(node string) bool
+		reachesFewer(node string) bool
 		writesSlower(ctx context.Context, node *slots.Node) bool
 	}
 )

@@ -206,8 +206,8 @@ type returnTrial struct {
 	expires time.Time
 }
 
-// fitToLead reports whether a node has just passed a trial. If that is unknown, it starts one. Only the
-// reconcile loop calls it.
+// fitToLead reports whether a node has just passed a trial, and has no broken link (broken_link.go). If
+// that is unknown, it starts a trial. Only the reconcile loop calls it.
 func (ld *Leadership) fitToLead(id string, r *store.Replica) bool {
 	if !ld.n.Level().Has(rules.FastFailover) {
 		return true
@@ -221,7 +221,7 @@ func (ld *Leadership) fitToLead(id string, r *store.Replica) bool {
 	next := &returnTrial{}
 	ld.returning.trials[id] = next
 	ld.n.Spawn(func() { // Trials have a timeout.
-		next.passed, next.expires = ld.keepsUp(id, trialFor(r)), time.Now().Add(trialTime)
+		next.passed, next.expires = ld.keepsUp(id, trialFor(r)) && !ld.health.reachesFewer(id), time.Now().Add(trialTime)
 		next.done.Store(true)
 		ld.n.Wake()
 	})
