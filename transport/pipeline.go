@@ -15,6 +15,8 @@ import "time"
 //     6,000 bytes, and around a larger command.
 //
 // A busy worker never pauses, and would exit on -TRYAGAIN without the last two rules.
+
+// smallPart is the size below which libraries do not split a pipeline.
 const smallPart = 4 << 10
 
 // pipelineGap is the longest pause within a pipeline. Tests change it.
