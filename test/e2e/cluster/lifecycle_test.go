@@ -201,7 +201,9 @@ func TestClusterLifeUnderLoad(t *testing.T) {
 		x.complete(members)
 	}
 	// Until a shard returns to its preferred primary, both that and the interim one count its keys.
-	x.prints("redis-cli -p $0 config set quorate-spread-leaders-after 0", "OK")
+	for _, node := range members {
+		x.prints("redis-cli -p $"+strconv.Itoa(node)+" config set quorate-spread-leaders-after 0", "OK")
+	}
 	e2e.Eventually(t, "the shards have returned", func() error { return e2e.CheckPreferredLeaders(harness.Addr(x.ports[0])) })
 	wellAgain()
 	l.curve.BeginStep("nothing happens")
