@@ -30,6 +30,14 @@ func (s *Session) abandoned() bool {
 	return true
 }
 
+// mayResendAll reports whether no command of the pipeline has had an effect. A client whose write was
+// dropped then gets none of its remaining replies. It may still be reading, and ioredis resends a pipeline
+// or transaction only if all of it is unanswered.
+func (s *Session) mayResendAll() bool {
+	s.pipeline.endPart(s.in.received)
+	return s.pipeline.wrote.IsZero()
+}
+
 // A command can also wait where the session cannot time it: in the socket of a frozen process, or at its
 // client while the network is down. The first write on a connection from before such an interruption
 // therefore counts as having waited long.

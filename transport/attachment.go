@@ -68,8 +68,10 @@ func (s *Session) finishRound() bool {
 	if s.batch.isSingleGet() && !s.out.Discard && isSocket(s.conn) {
 		s.out.Attacher = &s.out.attached
 	}
-	s.flush()
-	s.out.Attacher = nil
+	alive := s.flush()
+	if s.out.Attacher = nil; !alive && s.mayResendAll() {
+		return false
+	}
 	s.checkPipeline()
 	return s.write()
 }

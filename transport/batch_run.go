@@ -193,7 +193,7 @@ func (s *Session) runUnit() {
 	if err == nil && b.unit.Index > 0 {
 		s.noteWrite(b.group, b.unit.Index)
 	}
-	if !noPrimary(err) && b.unit.Writes() {
+	if !noPrimary(err) && !errors.Is(err, store.ErrAbandoned) && b.unit.Writes() {
 		s.noteEffect(start)
 	}
 	if err != nil {

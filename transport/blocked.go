@@ -53,7 +53,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	// A client that is still connected sees fsm.Left only if its command was withdrawn.
 	for end == fsm.Left || s.stopsInDoubt(err) || (g.OutlivesLeader() || s.retired.Load()) && unserved(&op, w, end, err) {
 		if s.srv.closing.Load() || s.retired.Load() {
-			if s.pipeline.endPart(s.in.received); s.pipeline.wrote.IsZero() {
+			if s.mayResendAll() {
 				s.ending = true // Its client sends the command to another node.
 				return
 			}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -83,6 +84,20 @@ func TestGateDropsRestOfPipeline(t *testing.T) {
 			hears.do("ping", "*2\r\n$4\r\npong\r\n$0\r\n\r\n")
 		})
 	}
+}
+
+// TestDroppedTransactionGetsNoReplies has a client that half-closes its connection while EXEC is held.
+func TestDroppedTransactionGetsNoReplies(t *testing.T) {
+	s, gate, addr := gatedServer(t)
+	c := dial(t, addr)
+	c.send("multi", "incr n", "exec")
+	eventually(t, "it waits", gate.asked.Load)
+	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "its end arrives", func() bool { return slices.ContainsFunc(s.sessions.all(), (*Session).left) })
+	gate.open.Store(true)
+	c.closed()
 }
 
 // TestGateAdmitsAllParts closes the gate between two parts of a pipeline.
