@@ -577,7 +577,8 @@ func TestFailoverAfterMoveToOtherServer(t *testing.T) {
 			e2e.Must(t, stop())
 			return victim
 		}
-		old, other, moved := startShards(t, 3, 1), startShards(t, 3, 1), 0
+		options := harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true} // Both share a network.
+		old, other, moved := harness.New(t, options), harness.New(t, options), 0
 		for round := range 4 {
 			if e2e.LeaderOf(t, old) == moved {
 				moved = (moved + 1) % 3
