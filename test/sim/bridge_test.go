@@ -98,9 +98,15 @@ func TestBridgeInPlainMode(t *testing.T) {
 			return leads
 		}
 		c.wait("the cluster is complete", time.Minute, func() bool { return c.served() && c.complete() })
-		c.wait("two nodes are primaries", time.Minute, func() bool { leads := primaries(); return slices.Max(leads[:]) < 3 })
-		leads := primaries()
-		bridge := slices.Index(leads[:], slices.Min(leads[:]))
+		c.wait("each node is the primary of some slots", time.Minute, func() bool {
+			m := c.nodeAt(0).Map()
+			return primaries() == [3]int{1, 1, 1} && !slices.ContainsFunc(m.GroupIDs(), func(id uint32) bool { return len(m.RangesOf(id)) == 0 })
+		})
+		leadsControl := func(i int) bool { return c.nodeAt(i).Control().Serving() != 0 }
+		bridge := 0
+		if leadsControl(0) {
+			bridge = 1
+		}
 		a, b := c.members[(bridge+1)%3].name, c.members[(bridge+2)%3].name
 		c.net.Cut(a, b)
 		c.net.Cut(b, a)
@@ -114,10 +120,13 @@ func TestBridgeInPlainMode(t *testing.T) {
 					t.Fatalf("write %d of key %d got %q", n, i, got)
 				}
 			}
-			if leads := primaries(); leads[bridge] != 3 {
+			if leads := primaries(); n > 3 && leads[bridge] != 3 { // The first may precede a transfer.
 				t.Fatalf("after write %d, the nodes lead %v shards", n, leads)
 			}
 			time.Sleep(time.Second)
+		}
+		if !leadsControl(bridge) {
+			t.Error("one node cannot reach the primary of the slot map")
 		}
 		c.net.Rejoin(a)
 		c.wait("a shard returns", time.Minute, func() bool { return primaries()[bridge] < 3 })

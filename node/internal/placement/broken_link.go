@@ -2,7 +2,6 @@ package placement
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,13 +11,14 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
 )
 
 // In plain mode, a node forwards commands to the primaries of all shards. If the link between two nodes
 // breaks and both are primaries, neither can serve all keys, although each looks healthy to a Sentinel or
 // a load balancer. A primary therefore transfers its shards to a voter that reaches more nodes than it
 // does, and gets them back only when it reaches as many. Each transfer increases that number, so the role
-// cannot circle.
+// cannot circle. The control group moves too, because a node without the newest slot map cannot route.
 //
 // The alternative was to fail the health checks of both nodes. That would not help their direct clients,
 // and Sentinels would still name one of them. With one shard, it is what happens: only the node that is
@@ -71,11 +71,7 @@ func (h *Health) reachesFewer(id string) bool {
 // does not block.
 func (h *Health) TransferIfLinkBroken(m *slots.Map) {
 	silent := func(id string) bool { return !h.n.Mux.Up(id) || h.n.Mux.Unreachable(id, m.Nodes[id].PeerAddr()) }
-	leads := false
-	for _, g := range h.n.Groups() {
-		leads = leads || g.Serving() != 0
-	}
-	if !leads || !h.needsAllLinks() || !slices.ContainsFunc(forwarders(m, h.n.ID()), silent) || h.checkingLinks.Swap(true) {
+	if !h.needsAllLinks() || len(h.served()) == 0 || !slices.ContainsFunc(forwarders(m, h.n.ID()), silent) || h.checkingLinks.Swap(true) {
 		return
 	}
 	h.n.Spawn(func() { // Every wait is bounded.
@@ -108,15 +104,23 @@ func (h *Health) betterConnected(m *slots.Map, candidates []string) (better []st
 	return better
 }
 
-// transferTo transfers each shard that this node leads to one of the nodes, if one of them can lead it.
+// served returns the replicas that this node leads, including that of the control group.
+func (h *Health) served() (all []*store.Replica) {
+	for _, g := range h.n.Groups() {
+		all = append(all, g.Replica)
+	}
+	return slices.DeleteFunc(append(all, h.n.Control()), func(r *store.Replica) bool { return r == nil || r.Serving() == 0 })
+}
+
+// transferTo transfers each group that this node leads to one of the nodes, if one of them can lead it.
 func (h *Health) transferTo(nodes []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	m, groups := h.n.Map(), slices.Collect(maps.Values(h.n.Groups()))
+	m, groups := h.n.Map(), h.served()
 	shardrpc.Each(len(groups), func(i int) {
-		g, voters := groups[i], h.successors(m, groups[i].Replica)
+		g, voters := groups[i], h.successors(m, groups[i])
 		at := slices.IndexFunc(voters, func(s raft.Server) bool { return slices.Contains(nodes, slots.NodeOf(string(s.ID))) })
-		if at < 0 || g.Serving() == 0 {
+		if at < 0 {
 			return
 		}
 		if err := g.Transfer(ctx, string(voters[at].ID), string(voters[at].Address)); err != nil {
