@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -47,6 +48,12 @@ const outagePause = 100 * time.Millisecond
 // waitAgain retries a command whose wait ended without effect. It returns nil if the command was
 // answered immediately. If there is still no primary, it returns a wait that soon ends as fsm.Deposed.
 func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
+	if !s.router().Cluster() {
+		if _, refusal := s.router().Route(0); strings.HasPrefix(refusal, "CLUSTERDOWN") { // The node was removed.
+			s.Error(refusal)
+			return nil
+		}
+	}
 	u := s.newUnit(&s.out.Writer, op)
 	u.Waiter, u.Abandoned = s.newWaiter(&op), s.abandoned
 	s.endWrite() // The earlier replies were sent before the wait, so the gate may stop this attempt.

@@ -203,6 +203,10 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	if err != nil {
 		return nil, err
 	}
+	origin := f.fw.n.Map().Nodes[from]
+	if origin == nil && u.Waiter != nil { // A popped element could not be delivered.
+		return answer{err: store.ErrNotLeader}.append(nil), nil
+	}
 	// Decide whether a script is worth trying as a read, which needs no log entry. Only the primary
 	// knows which scripts write.
 	for i := range u.Ops {
@@ -219,7 +223,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	w := u.Waiter
 	if w != nil {
 		w.Wake = func() { // called under a lock
-			f.fw.n.Spawn(func() { defer meter.Close(); f.reportWait(of, w, sub, notified) })
+			f.fw.n.Spawn(func() { defer meter.Close(); f.reportWait(of, origin, w, sub, notified) })
 		}
 		if sub != nil {
 			w.Found = func() { sub.found(of.number) }
@@ -240,8 +244,8 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	if err := g.Do(u); err != nil {
 		return answer{err: err}.append(nil), nil
 	}
-	if node := f.fw.n.Map().Nodes[from]; node != nil && f.fw.opt.OnUnit != nil {
-		f.fw.opt.OnUnit(u, node.Addr())
+	if origin != nil && f.fw.opt.OnUnit != nil {
+		f.fw.opt.OnUnit(u, origin.Addr())
 	}
 	if u.Measure > 0 && !u.Scripts() {
 		u.NeedMemory(meter.Wanted()) // The session waits for that much memory, and repeats the reads.
@@ -281,7 +285,7 @@ func abandonWait(w *fsm.Waiter, kept *bool) {
 // The request consists of the wait number (8 bytes), the fsm.End and the error code (1 byte each),
 // the log index and answer.noticeMark (8 bytes each), the notifications preceded by their length as
 // a uvarint, and the reply.
-func (f *Group) reportWait(of remoteID, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
+func (f *Group) reportWait(of remoteID, origin *slots.Node, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
 	defer f.serving.dropWait(of) // The other node gives up on a wait that is no longer listed.
 	// The reply must not overtake the invalidations and events that the command has caused.
 	f.fw.AwaitDelivery()
@@ -294,7 +298,7 @@ func (f *Group) reportWait(of remoteID, w *fsm.Waiter, sub *subscriber, notified
 	req = binary.BigEndian.AppendUint64(req, w.Index())
 	req = binary.BigEndian.AppendUint64(req, sub.noticeMark())
 	req = append(appendSized(req, notified.Take()), reply...)
-	shardrpc.Report(f.fw.n, of.node, func(to *slots.Node) bool {
+	shardrpc.ReportTo(f.fw.n, origin, func(to *slots.Node) bool {
 		ctx, cancel := f.fw.n.Mux().TransferContext(context.Background(), to.ID, retryLimit)
 		defer cancel()
 		_, err := f.call(ctx, to, SvcWaitEnded, req)

@@ -19,7 +19,7 @@ func numbers(all ...uint64) (b []byte) {
 
 // serveTicket passes a batch to a primary as another node does.
 func (n *fakeNode) serveTicket(t fsm.BatchTicket, u *fsm.Unit) (answer, error) {
-	b, err := n.fw.Group().serveTicketUnit(n.t.Context(), "sender", fsm.AppendForward(numbers(t.Term, 0, t.Number, 0), u, nil))
+	b, err := n.fw.Group().serveTicketUnit(n.t.Context(), n.id, fsm.AppendForward(numbers(t.Term, 0, t.Number, 0), u, nil))
 	if err != nil {
 		return answer{}, err
 	}
@@ -28,7 +28,7 @@ func (n *fakeNode) serveTicket(t fsm.BatchTicket, u *fsm.Unit) (answer, error) {
 
 // settle returns the index of the barrier that a primary commits, or 0 if it refuses.
 func (n *fakeNode) settle(term, lowest, highest uint64) uint64 {
-	b, err := n.fw.Group().serveSettle(n.t.Context(), "sender", numbers(term, lowest, highest))
+	b, err := n.fw.Group().serveSettle(n.t.Context(), n.id, numbers(term, lowest, highest))
 	if r := (wire.Reader{Rest: b}); err != nil || r.Byte() != 0 {
 		return 0
 	}

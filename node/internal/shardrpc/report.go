@@ -1,6 +1,7 @@
 package shardrpc
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -20,10 +21,17 @@ type Node interface {
 // Report calls send with the current address of another node, until it returns true. It gives up after
 // retry.BudgetTime, so the receiver must cope with a lost report, and with a repeated one.
 func Report(self Node, node string, send func(to *slots.Node) (done bool)) {
+	if to := self.Map().Nodes[node]; to != nil {
+		ReportTo(self, to, send)
+	}
+}
+
+// ReportTo is like Report, but also reaches a node that has since been removed from the slot map.
+func ReportTo(self Node, to *slots.Node, send func(to *slots.Node) (done bool)) {
 	deadline := time.Now().Add(retry.BudgetTime)
 	for pause := 3 * time.Millisecond; ; pause = min(2*pause, time.Second/4) {
-		to := self.Map().Nodes[node]
-		if to == nil || send(to) || time.Now().After(deadline) || !retry.SleepOrStop(context.Background(), self.Stopping(), pause) {
+		to = cmp.Or(self.Map().Nodes[to.ID], to)
+		if send(to) || time.Now().After(deadline) || !retry.SleepOrStop(context.Background(), self.Stopping(), pause) {
 			return
 		}
 	}
