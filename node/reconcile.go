@@ -77,7 +77,6 @@ func (n *Node) reconcileLoop() {
 		calls = n.Replacement.ProbeMissing(m)
 		n.Health.TransferIfDiskFull(ctx, m)
 		n.Health.TransferIfDiskSlow(ctx, m)
-		n.Health.TransferIfLinkBroken(m)
 		w.Check(ctx, m)
 	}
 }

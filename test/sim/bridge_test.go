@@ -84,53 +84,71 @@ func bridge(t *testing.T, nodes int) {
 // TestBridgeInPlainMode breaks the link between the primaries of two shards. The third node takes over
 // both, so that all nodes serve all keys without an error. The shards return when the link does.
 func TestBridgeInPlainMode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, seeds.New(t), func(_ int, o *node.Options) { o.Plain, o.InitialGroups = true, 3 })
-		defer c.close()
-		primaries := func() (leads [3]int) {
-			for i := range leads {
-				for _, g := range c.nodeAt(i).Groups() {
-					if g.Serving() != 0 {
-						leads[i]++
-					}
-				}
+	for name, breakLink := range map[string]func(c *cluster, a, b string, broken bool){
+		"both directions": func(c *cluster, a, b string, broken bool) {
+			if !broken {
+				c.net.Rejoin(a)
+				return
 			}
-			return leads
-		}
-		c.wait("the cluster is complete", time.Minute, func() bool { return c.served() && c.complete() })
-		c.wait("each node is the primary of some slots", time.Minute, func() bool {
-			m := c.nodeAt(0).Map()
-			return primaries() == [3]int{1, 1, 1} && !slices.ContainsFunc(m.GroupIDs(), func(id uint32) bool { return len(m.RangesOf(id)) == 0 })
+			c.net.Cut(a, b)
+			c.net.Cut(b, a)
+		},
+		"firewall": func(c *cluster, a, b string, broken bool) {
+			c.net.Firewall(a, b, broken)
+			c.net.Reset(a, b)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { bridgeInPlainMode(t, breakLink) })
 		})
-		leadsControl := func(i int) bool { return c.nodeAt(i).Control().Serving() != 0 }
-		bridge := 0
-		if leadsControl(0) {
-			bridge = 1
-		}
-		a, b := c.members[(bridge+1)%3].name, c.members[(bridge+2)%3].name
-		c.net.Cut(a, b)
-		c.net.Cut(b, a)
-		for n := 1; n <= 20; n++ {
-			var replies []<-chan string
-			for i := range 30 {
-				replies = append(replies, c.later(i%3, fmt.Sprint("INCR key", i)))
-			}
-			for i, reply := range replies {
-				if got := <-reply; got != fmt.Sprintf(":%d\r\n", n) {
-					t.Fatalf("write %d of key %d got %q", n, i, got)
+	}
+}
+
+func bridgeInPlainMode(t *testing.T, breakLink func(c *cluster, a, b string, broken bool)) {
+	c := newCluster(t, 3, seeds.New(t), func(_ int, o *node.Options) { o.Plain, o.InitialGroups = true, 3 })
+	defer c.close()
+	primaries := func() (leads [3]int) {
+		for i := range leads {
+			for _, g := range c.nodeAt(i).Groups() {
+				if g.Serving() != 0 {
+					leads[i]++
 				}
 			}
-			if leads := primaries(); n > 3 && leads[bridge] != 3 { // The first may precede a transfer.
-				t.Fatalf("after write %d, the nodes lead %v shards", n, leads)
-			}
-			time.Sleep(time.Second)
 		}
-		if !leadsControl(bridge) {
-			t.Error("one node cannot reach the primary of the slot map")
-		}
-		c.net.Rejoin(a)
-		c.wait("a shard returns", time.Minute, func() bool { return primaries()[bridge] < 3 })
+		return leads
+	}
+	c.wait("the cluster is complete", time.Minute, func() bool { return c.served() && c.complete() })
+	c.wait("each node is the primary of some slots", time.Minute, func() bool {
+		m := c.nodeAt(0).Map()
+		return primaries() == [3]int{1, 1, 1} && !slices.ContainsFunc(m.GroupIDs(), func(id uint32) bool { return len(m.RangesOf(id)) == 0 })
 	})
+	leadsControl := func(i int) bool { return c.nodeAt(i).Control().Serving() != 0 }
+	bridge := 0
+	if leadsControl(0) {
+		bridge = 1
+	}
+	a, b := c.members[(bridge+1)%3].name, c.members[(bridge+2)%3].name
+	breakLink(c, a, b, true)
+	for n := 1; n <= 20; n++ {
+		var replies []<-chan string
+		for i := range 30 {
+			replies = append(replies, c.later(i%3, fmt.Sprint("INCR key", i)))
+		}
+		for i, reply := range replies {
+			if got := <-reply; got != fmt.Sprintf(":%d\r\n", n) {
+				t.Fatalf("write %d of key %d got %q", n, i, got)
+			}
+		}
+		if leads := primaries(); n > 3 && leads[bridge] != 3 { // The first may precede a transfer.
+			t.Fatalf("after write %d, the nodes lead %v shards", n, leads)
+		}
+		time.Sleep(time.Second)
+	}
+	if !leadsControl(bridge) {
+		t.Error("one node cannot reach the primary of the slot map")
+	}
+	breakLink(c, a, b, false)
+	c.wait("a shard returns", time.Minute, func() bool { return primaries()[bridge] < 3 })
 }
 
 // TestSilentNode: a machine without power closes no connection, and counts as failed nevertheless.

@@ -126,10 +126,10 @@ func (w *FailureDetector) failed(m *slots.Map, node *slots.Node, now time.Time) 
 		w.greeted[id] = now
 		w.health.ping(node)
 	}
-	if at := w.health.lastContacts.last(id, n.ID()); at.After(w.seen[id]) {
+	if w.seen[id].IsZero() {
+		w.seen[id] = now // Start the full timeout now. Any contact is from an earlier term.
+	} else if at := w.health.lastContacts.last(id, n.ID()); at.After(w.seen[id]) {
 		w.seen[id] = at
-	} else if w.seen[id].IsZero() {
-		w.seen[id] = now // Start the full timeout now.
 	}
 	limit := n.Options.NodeTimeout
 	if n.Mux.Up(id) {

@@ -26,8 +26,6 @@ type Health struct {
 	slow         slowDisk
 	lastContacts lastContacts
 	quorumLosses quorumLosses
-
-	checkingLinks atomic.Bool // TransferIfLinkBroken is at work.
 }
 
 // NewHealth returns the Health of a node.

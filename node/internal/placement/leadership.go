@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/quorate/quorate/node/forward"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
@@ -45,7 +47,8 @@ type (
 	leadershipSteps  interface{ Busy(group uint32) bool }
 	leadershipHealth interface {
 		lacksRoom(node string) bool
-		reachesFewer(node string) bool
+		serveReaches(ctx context.Context, from string, req []byte) ([]byte, error)
+		successors(m *slots.Map, r *store.Replica) []raft.Server
 		writesSlower(ctx context.Context, node *slots.Node) bool
 	}
 )

@@ -33,9 +33,9 @@ import (
 // it.
 type returning struct {
 	groups map[uint32]preference
-	there  map[string]time.Time    // Since when each node has been reachable.
-	trials map[string]*returnTrial // The last test of each node; see fitToLead.
-	last   time.Time               // When this node last returned a shard.
+	there  map[string]time.Time       // Since when each node has been reachable.
+	trials map[candidate]*returnTrial // The last test of each node; see fitToLead.
+	last   time.Time                  // When this node last returned a shard.
 }
 
 // preference is the state of a shard's preferred leader.
@@ -71,9 +71,9 @@ const returnPause = 10
 func (r *returning) look(n *core.Core, m *slots.Map) {
 	if r.groups == nil {
 		r.groups, r.there = map[uint32]preference{}, map[string]time.Time{}
-		r.trials = map[string]*returnTrial{}
+		r.trials = map[candidate]*returnTrial{}
 	}
-	maps.DeleteFunc(r.trials, func(id string, _ *returnTrial) bool { return m.Nodes[id] == nil })
+	maps.DeleteFunc(r.trials, func(c candidate, _ *returnTrial) bool { return m.Nodes[c.id] == nil })
 	for id, g := range n.Groups() {
 		mg := m.Groups[id]
 		if mg == nil {
@@ -147,7 +147,7 @@ func (ld *Leadership) TransferToPreferred(ctx context.Context, m *slots.Map, mg 
 	}
 	// A former leader may have resigned because of its disk or network, so it must first pass a
 	// test of both (stalled_leader.go).
-	if ld.returning.groups[mg.ID].led && !ld.fitToLead(p.ID, g.Replica) {
+	if !ld.fitToLead(p.ID, g.Replica) {
 		return
 	}
 	if ld.health.writesSlower(ctx, p) {

@@ -199,6 +199,12 @@ func (ld *Leadership) resignFor(fitter []string) {
 	}
 }
 
+// candidate is a node that is to get a shard. led is set if it has led that shard before.
+type candidate struct {
+	id  string
+	led bool
+}
+
 // returnTrial is a trial of a node that is to get a shard back.
 type returnTrial struct {
 	done    atomic.Bool // The other fields are valid once it is set.
@@ -206,22 +212,24 @@ type returnTrial struct {
 	expires time.Time
 }
 
-// fitToLead reports whether a node has just passed a trial, and has no broken link (broken_link.go). If
-// that is unknown, it starts a trial. Only the reconcile loop calls it.
+// fitToLead reports whether a node's links are no worse than this one's (broken_link.go), and if it
+// has led the group before, whether it has just passed a trial. If that is unknown, it starts to find
+// out. Only the reconcile loop calls it.
 func (ld *Leadership) fitToLead(id string, r *store.Replica) bool {
-	if !ld.n.Level().Has(rules.FastFailover) {
+	led := ld.returning.groups[r.ID()].led
+	if !ld.n.Level().Has(rules.FastFailover) || !led && !ld.needsAllLinks() {
 		return true
 	}
 	if !ld.n.Mux.Up(id) {
 		return false
 	}
-	if last := ld.returning.trials[id]; last != nil && (!last.done.Load() || time.Now().Before(last.expires)) {
+	if last := ld.returning.trials[candidate{id, led}]; last != nil && (!last.done.Load() || time.Now().Before(last.expires)) {
 		return last.done.Load() && last.passed
 	}
 	next := &returnTrial{}
-	ld.returning.trials[id] = next
+	ld.returning.trials[candidate{id, led}] = next
 	ld.n.Spawn(func() { // Trials have a timeout.
-		next.passed, next.expires = ld.keepsUp(id, trialFor(r)) && !ld.health.reachesFewer(id), time.Now().Add(trialTime)
+		next.passed, next.expires = (!led || ld.keepsUp(id, trialFor(r))) && !ld.worseConnected(id), time.Now().Add(trialTime)
 		next.done.Store(true)
 		ld.n.Wake()
 	})
