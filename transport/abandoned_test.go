@@ -3,6 +3,7 @@ package transport
 import (
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/certs"
 	"github.com/quorate/quorate/fsm"
@@ -50,6 +51,15 @@ func TestAbandonedInQueue(t *testing.T) {
 	close(g.gate)
 	eventually(t, "the session ends", func() bool { return s.Stats().Connected == 0 })
 	dial(t, addr).do("exists l", ":0\r\n")
+}
+
+// TestLateAfterFreeze checks that the first write after a freeze counts as delayed, and only that one.
+func TestLateAfterFreeze(t *testing.T) {
+	s := &Session{srv: &Server{}, created: time.Now()}
+	s.srv.freezes.thawed.Store(monotonic.Now())
+	if first, second := s.mayBeLate(0), s.mayBeLate(0); !first || second {
+		t.Errorf("the first write may be late: %v, and the second: %v", first, second)
+	}
 }
 
 // deposedGate is the gate of a node that has lost the primary's role at some time.

@@ -134,6 +134,19 @@ func TestCleanUpDuringScript(t *testing.T) {
 	})
 }
 
+// TestDrainEndsWaits checks that a stopping primary reports the end of each wait before it closes.
+func TestDrainEndsWaits(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		w := follower.blockOn("jobs")
+		if primary.fw.Drain(); !w.Ended() {
+			t.Fatal("the wait continues")
+		}
+		if end, _, err := w.Result(); end != fsm.Deposed || err != nil {
+			t.Errorf("the wait ended with %v, %v", end, err)
+		}
+	})
+}
+
 func TestEarlyResultSurvivesDisconnect(t *testing.T) {
 	f, u := newGroup(&Forwarder{}, First), unit("BLPOP", "jobs", "0")
 	u.Waiter = &fsm.Waiter{Wake: func() {}}
