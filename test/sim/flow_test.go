@@ -76,6 +76,11 @@ func TestFollowerLagOnSlowLink(t *testing.T) {
 // TestStatusNamesSlowLink keeps writing at half of a follower's bandwidth, and then at twice that bandwidth.
 func TestStatusNamesSlowLink(t *testing.T) {
 	withFarFollower(t, func(t *testing.T, s *distantServer) {
+		// The status comes from the control group's leader, which must not be behind the slow link.
+		s.wait("another node leads the control group", time.Minute, func() bool {
+			control := s.nodeAt(s.follower).Control()
+			return control.HandOver(t.Context()) == nil && !control.Leading()
+		})
 		const rate = 1 << 18
 		s.net.SetBandwidth(s.members[s.leader].name, s.members[s.follower].name, rate)
 		for _, size := range []int{rate / 8, rate / 2} {
