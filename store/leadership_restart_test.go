@@ -25,6 +25,10 @@ func (l answeringLink) AskStatus(id raft.ServerID, _ raft.ServerAddress, _ time.
 	answer(Status{}, nil)
 }
 
+// outlastCalls lets the calls that closed replicas leave unanswered time out before a synctest bubble
+// ends. An in-memory transport, unlike a real one, does not fail them. Call it before opening replicas.
+func outlastCalls(t *testing.T) { t.Cleanup(func() { time.Sleep(time.Hour) }) }
+
 // TestCampaignAfterRestart checks that a restarted group elects a leader as soon as a majority is
 // up, without waiting for the election timeout, which is too long to expire here.
 func TestCampaignAfterRestart(t *testing.T) {
@@ -42,6 +46,7 @@ func TestCampaignAfterRestart(t *testing.T) {
 		{"a b", 1, false, false}, // The group is being founded.
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			outlastCalls(t)
 			_, a := raft.NewInmemTransport("host-a")
 			_, b := raft.NewInmemTransport("host-b")
 			_, self := raft.NewInmemTransport("")
@@ -85,6 +90,7 @@ func (s slowStable) Set(key, value []byte) error {
 func TestElectionOnSlowDisks(t *testing.T) {
 	for _, write := range []time.Duration{200 * time.Millisecond, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
+			outlastCalls(t)
 			names := []string{"a", "b", "c"}
 			links := map[string]*raft.InmemTransport{}
 			for _, name := range names {
