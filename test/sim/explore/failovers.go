@@ -25,11 +25,19 @@ func NewFailovers(seed uint64) *Plan {
 		return name == "snapshot-bytes" || name == "trailing-entries" || name == "last-entries"
 	})
 	const recovery = 6 * time.Second // A node has then rejoined.
+	failures, others := []string{"crash", "crash", "restart"}, []string{"resets", "resets", "failover", "migration"}
+	// Only several shards in plain mode move away from a broken link, and a migration could leave one.
+	if p.Shards > 1 && !p.Cluster && !p.Replicas && seed%3 == 0 {
+		failures, others = []string{"cut link", "cut link", "restart"}, others[:3]
+	}
 	for at := between(r, 0, 2*time.Second); at < faultPeriod; at += recovery {
-		down := drawFault(r, []string{"crash", "crash", "restart"})
+		down := drawFault(r, failures)
 		down.Target, down.At, down.For = aPrimary, at, between(r, time.Second/2, 2*time.Second)
+		if down.Kind == "cut link" {
+			down.For *= 6 // It usually outlasts the time for which a node tries to find an outcome.
+		}
 		at += down.For
-		other := drawFault(r, []string{"resets", "resets", "failover", "migration"})
+		other := drawFault(r, others)
 		other.At, other.For = at+recovery/2, time.Second
 		p.Faults = append(p.Faults, down, other)
 	}
