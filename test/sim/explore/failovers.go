@@ -12,6 +12,8 @@ import (
 // NewFailovers returns a plan in which every surviving node can find the outcome of each write. It has
 // three full nodes, of which one is down at most. Any -UNCERTAIN is therefore a finding. In the plans of
 // NewPlan, faults overlap so often that they would excuse it.
+//
+// In a third of the plans, no node crashes. Every command that takes effect must then get its reply.
 func NewFailovers(seed uint64) *Plan {
 	r := rand.New(rand.NewPCG(seed, 4))
 	p := NewPlan(seed)
@@ -26,6 +28,9 @@ func NewFailovers(seed uint64) *Plan {
 	})
 	const recovery = 6 * time.Second // A node has then rejoined.
 	failures, others := []string{"crash", "crash", "restart"}, []string{"resets", "resets", "failover", "migration"}
+	if p.Orderly = seed%3 == 1; p.Orderly {
+		failures = []string{"restart"}
+	}
 	// Only several shards in plain mode move away from a broken link, and a migration could leave one.
 	if p.Shards > 1 && !p.Cluster && !p.Replicas && seed%3 == 0 {
 		failures, others = []string{"cut link", "cut link", "restart"}, others[:3]

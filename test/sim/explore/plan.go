@@ -23,6 +23,7 @@ type Plan struct {
 	Faults   []Fault
 	Drill    bool   // See drill.go.
 	Certain  bool   // See NewFailovers.
+	Orderly  bool   // Likewise.
 	Lasting  *Fault // It starts when the others end, and is in force while progress is checked.
 
 	Outages []Fault // They follow the rounds one at a time, while leases are held.

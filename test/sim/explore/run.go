@@ -238,7 +238,8 @@ func (w *world) startClients(ctx context.Context, load *workload, round int) {
 	servers := map[int]*mixed.Server{}
 	for _, region := range w.regions() {
 		s := w.server(region)
-		s.Healthy, s.Moving, s.Certain = w.plan.healthy(round), !w.plan.healthy(round), w.plan.Certain
+		s.Healthy, s.Moving = w.plan.healthy(round), !w.plan.healthy(round)
+		s.Certain, s.Orderly = w.plan.Certain, w.plan.Orderly
 		if w.plan.Rounds == 1 {
 			s.LongWait = replyTimeout * 3 / 4
 		}

@@ -139,9 +139,17 @@ func (h *History) record(s *session, st step) bool {
 	return certain && h.finding == nil
 }
 
+// withoutReply returns the outcome of a unit whose connection has ended.
+func (s *Server) withoutReply() outcome {
+	if s.Orderly {
+		return refused
+	}
+	return unknown
+}
+
 func (h *History) classify(s *Server, u unit, replies []wire.Reply) outcome {
 	if replies == nil {
-		return unknown
+		return s.withoutReply()
 	}
 	last := replies[len(replies)-1]
 	ran := func(r wire.Reply) bool { return !r.IsError() && string(r.Str) != "QUEUED" }

@@ -30,11 +30,13 @@ type job struct {
 
 func (q *queue) keys() []string { return q.features.together("{a}queue", "{d}queue") }
 
-func outcomeOf(replies []wire.Reply, err error) outcome {
+func (s *Server) outcomeOf(replies []wire.Reply, err error) outcome {
 	switch {
-	case err == nil && !replies[0].IsError():
+	case err != nil:
+		return s.withoutReply()
+	case !replies[0].IsError():
 		return answered
-	case err == nil && isRefusal(replies[0]):
+	case isRefusal(replies[0]):
 		return refused
 	}
 	return unknown
@@ -53,7 +55,7 @@ func (q *queue) push(ctx context.Context, s *Server, node int, pause time.Durati
 		q.locked(func() { id, q.jobs = len(q.jobs), append(q.jobs, job{pushed: unknown}) })
 		replies, err := exchange(c, [][]string{{"RPUSH", q.keys()[rand.N(2)], strconv.Itoa(id)}})
 		s.failed("RPUSH", replies, err, q.report)
-		q.locked(func() { q.jobs[id].pushed = outcomeOf(replies, err) })
+		q.locked(func() { q.jobs[id].pushed = s.outcomeOf(replies, err) })
 		return replies
 	})
 }
@@ -64,7 +66,7 @@ func (q *queue) pop(ctx context.Context, s *Server, node int, pause time.Duratio
 		keys := [][]string{q.keys(), q.keys()[:1], q.keys()[1:]}[rand.N(3)]
 		replies, err := exchange(c, [][]string{append(append([]string{"BLPOP"}, keys...), "2")})
 		s.failed("BLPOP", replies, err, q.report)
-		if outcome := outcomeOf(replies, err); outcome == unknown {
+		if outcome := s.outcomeOf(replies, err); outcome == unknown {
 			q.locked(func() { q.unknownPops++ })
 		} else if outcome == answered && !replies[0].Null {
 			q.take(replies[0].Elems[1:])

@@ -25,6 +25,8 @@ type Server struct {
 	Healthy bool
 	// Certain means that no fault can hide an outcome from a node, so that -UNCERTAIN is a finding.
 	Certain bool
+	// Orderly means that nodes stop only as planned, so that a command without a reply had no effect.
+	Orderly bool
 	// Moving means that primaries or slots may move, so that EXEC may abort without a conflict.
 	Moving bool
 	// Recovered, if set, reports whether the faults ended so long ago that a timeout is a finding.

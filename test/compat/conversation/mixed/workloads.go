@@ -35,11 +35,15 @@ func NewWorkloads(f Features, report func(*Finding)) *Workloads {
 // command about once per pause.
 func (w *Workloads) Start(ctx context.Context, s *Server, pause time.Duration) {
 	f, run := w.features, w.clients.Go // Wait waits for them.
+	jobPause := pause
+	if s.Orderly { // A stop must meet a job in flight.
+		jobPause /= 20
+	}
 	for node := range s.Addrs() {
 		run(func() { w.counters.write(ctx, s, node, pause) })
 		run(func() { w.counters.read(ctx, s, node, pause/4) })
-		run(func() { w.queue.push(ctx, s, node, 2*pause) })
-		run(func() { w.queue.pop(ctx, s, node, pause) })
+		run(func() { w.queue.push(ctx, s, node, 2*jobPause) })
+		run(func() { w.queue.pop(ctx, s, node, jobPause) })
 		if s.Secondary {
 			continue
 		}
