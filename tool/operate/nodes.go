@@ -299,7 +299,8 @@ func unsettled(s *node.State, left, by string) string {
 			case m.Node == left:
 				return fmt.Sprintf("shard %d still needs the node that is leaving", g.ID)
 			case m.Node != by || g.ID == 0: // Not every node votes in the control group.
-			case !m.Voter || !m.Up:
+			// In plain mode, the first shard has a replica on every node, but an odd number of voters.
+			case !m.Up, !m.Voter && (s.Mode != "plain" || g.ID != slots.FirstGroup):
 				return fmt.Sprintf("copying shard %d to the new node", g.ID)
 			default:
 				votes++

@@ -30,6 +30,9 @@ func TestUnsettled(t *testing.T) {
 		if got := unsettled(s, "old", "new"); (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("%+v: %q, want %q", members, got, want)
 		}
+		if s.Mode = "plain"; want == "copying shard" && unsettled(s, "old", "new") != "" {
+			t.Error("in plain mode, the replacement waits for a vote in the first shard that may never come")
+		}
 	}
 	if got := unsettled(&node.State{}, "old", ""); got != "" {
 		t.Error(got)
