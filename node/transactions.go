@@ -30,7 +30,8 @@ func newLending(n *Node) *lending.Coordinator {
 	o.Machine.ScriptLog = n.core.LogScript
 	o.Machine.Micros = func() int64 { return time.Now().UnixMicro() }
 	n.deliverMessages(0, &o)
-	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.core.Log.Named("lending")})
+	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.core.Log.Named("lending"),
+		GivesUp: func() bool { return n.Forwarder.GivesUp() }})
 }
 
 // Mux implements lending.Node.

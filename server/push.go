@@ -32,6 +32,11 @@ type listener struct {
 func (l *listener) attach(o *node.Options, users *admin.ClusterUsers) {
 	o.OnUsers = func(u slots.Users) { users.Sync(l.srv.Load(), u) }
 	o.Tracker, o.Clients = l, l
+	o.OnLeaving = func() {
+		if s := l.srv.Load(); s != nil {
+			s.Retire()
+		}
+	}
 	o.Listening = func() bool {
 		s := l.srv.Load()
 		return s != nil && s.Listening()

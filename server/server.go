@@ -312,6 +312,7 @@ func (s *server) run(ctx context.Context) error {
 const (
 	handOverTimeout = 5 * time.Second
 	drainTimeout    = 5 * time.Second
+	replyTimeout    = time.Second // After drainTimeout, for the errors of commands that have given up.
 )
 
 // close shuts the server down in this order:
@@ -340,7 +341,9 @@ func (s *server) close() error {
 		s.regions.Close()
 		close(regionsClosed)
 	})
-	if err := clients.Close(drain); err != nil {
+	replies, cancelReplies := context.WithTimeout(context.Background(), drainTimeout+replyTimeout)
+	defer cancelReplies()
+	if err := clients.Close(replies); err != nil {
 		log.Warn("client connections were closed before their commands finished", "reason", err)
 	}
 	cancel()

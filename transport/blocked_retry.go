@@ -49,7 +49,7 @@ const outagePause = 100 * time.Millisecond
 // answered immediately. If there is still no primary, it returns a wait that soon ends as fsm.Deposed.
 func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
 	if !s.router().Cluster() {
-		if _, refusal := s.router().Route(0); strings.HasPrefix(refusal, "CLUSTERDOWN") { // The node was removed.
+		if _, refusal := s.router().Route(0); strings.HasPrefix(refusal, "CLUSTERDOWN") { // The node will never serve again.
 			s.Error(refusal)
 			return nil
 		}

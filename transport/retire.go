@@ -10,6 +10,7 @@ import (
 // primary when they connect, but not when they get -READONLY. Redis Sentinel uses CLIENT KILL TYPE
 // normal and TYPE pubsub for this, which loses the replies to writes in flight. Here, a session ends
 // as in a planned stop (drain.go): it first runs the commands that have arrived, and forwards their writes.
+// A node that is being removed ends its sessions in the same way.
 
 // Retire closes the connections of ordinary clients and of subscribers, each after its last reply. A blocked
 // command is withdrawn without a reply. Retire does not wait for the sessions.

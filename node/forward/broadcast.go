@@ -137,7 +137,7 @@ func (s *Shards) broadcast(u *fsm.Unit) error {
 // fail makes err the operation's reply, unless a shard has no primary in plain mode. It then returns
 // err, so that the session reports the outage as it does for a command of one shard.
 func (e *allGroups) fail(err error) error {
-	outage := errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum)
+	outage := errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrClosed)
 	if outage && !errors.Is(err, errSlotsMoving) && !e.s.fw.opt.Cluster {
 		return err
 	}

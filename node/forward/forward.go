@@ -80,6 +80,8 @@ type Options struct {
 	Delivery Delivery
 	// Swap exchanges two databases in all shards. The caller holds the lock on all keys.
 	Swap func(a, b int) error
+	// Removed reports whether this node was removed, and so learns of no new primary. It may be nil.
+	Removed func() bool
 }
 
 // A Forwarder makes several nodes appear as one server. It tracks the commands that this node
@@ -301,12 +303,12 @@ func (f *Group) verdict(err error, repeat bool) dispatch.Verdict {
 	default:
 		return dispatch.Final(err)
 	}
-	switch limit := f.fw.retryLimiter.Load(); {
+	switch {
 	case f.gone():
 		return dispatch.Final(errGone)
 	case repeat && f.fw.n.Cut():
 		return dispatch.Final(err) // The session decides how a replica without a primary answers.
-	case limit != nil && (*limit).Err() != nil:
+	case f.fw.GivesUp():
 		return dispatch.Final(store.ErrClosed)
 	}
 	return dispatch.Failed(err)
@@ -318,6 +320,13 @@ func (f *Group) verdict(err error, repeat bool) dispatch.Verdict {
 func (fw *Forwarder) LimitRetries(ctx context.Context) (lift func()) {
 	fw.retryLimiter.Store(&ctx)
 	return func() { fw.retryLimiter.Store(nil) }
+}
+
+// GivesUp reports whether operations must fail instead of waiting for a primary, because of
+// LimitRetries or because this node was removed.
+func (fw *Forwarder) GivesUp() bool {
+	limit := fw.retryLimiter.Load()
+	return limit != nil && (*limit).Err() != nil || fw.opt.Removed != nil && fw.opt.Removed()
 }
 
 func (fw *Forwarder) stopping() bool {

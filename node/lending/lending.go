@@ -91,6 +91,7 @@ var _ Group = (*store.Group)(nil)
 type Options struct {
 	Machine fsm.Options // the shards' options, for the scratch state machines that run reads
 	Logger  hclog.Logger
+	GivesUp func() bool // reports whether failed attempts must not be retried; it may be nil
 }
 
 // Coordinator drives the cross-shard transactions of this node's clients. It also completes the

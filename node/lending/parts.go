@@ -171,11 +171,19 @@ func (l *Coordinator) retryUntil(budget *retry.Budget, try func() (waited time.D
 		case err == store.ErrAllKeysLocked, err == errBacklog, err == errLocked: // All last for a limited time.
 			return dispatch.Blocked()
 		case err == errRetry, errors.Is(err, store.ErrUnserved):
-			return dispatch.Failed(store.ErrNotLeader).After(waited)
+			return l.failed(store.ErrNotLeader).After(waited)
 		case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrNoQuorum):
-			return dispatch.Failed(err).After(waited)
+			return l.failed(err).After(waited)
 		default:
 			return dispatch.Final(err)
 		}
 	})
+}
+
+// failed returns the verdict on an attempt that has had no effect.
+func (l *Coordinator) failed(err error) dispatch.Verdict {
+	if l.opt.GivesUp != nil && l.opt.GivesUp() {
+		return dispatch.Final(store.ErrClosed)
+	}
+	return dispatch.Failed(err)
 }

@@ -111,6 +111,9 @@ type Options struct {
 	// EndsRemoved reports whether the process should exit once the node is removed, which
 	// Removal.MemberRemoved then signals. Nil means false.
 	EndsRemoved func() bool
+	// OnLeaving is called in plain mode when the removal of this node begins, and again when it is
+	// complete, unless the node is resetting itself. It must not block, and may be nil.
+	OnLeaving func()
 	// Caps the feature level. Nil or zero means the newest.
 	MaxLevel func() rules.Level
 	// Returns the thresholds of compact encodings, which leaders apply.

@@ -68,7 +68,9 @@ func (rm *Removal) CheckRemoved(since time.Time) {
 	if !rm.n.ClusterMode() {
 		self := m.Nodes[id]
 		if self != nil {
-			rm.leaves.Store(self.Leaving && !self.Stays && !self.Failed)
+			if leaves := self.Leaving && !self.Stays && !self.Failed; !rm.leaves.Swap(leaves) && leaves {
+				rm.dismissClients()
+			}
 		}
 		// A plain-mode node stays out only if it was running when it was removed. Otherwise, it
 		// rejoins (see removedFile).
@@ -111,7 +113,16 @@ func (rm *Removal) noteGone(id string) {
 	if rm.n.EnterRemoved(id) {
 		rm.n.Log.Warn("this node has stopped serving: " + rm.n.RemovedReply()[len("CLUSTERDOWN "):])
 		if rm.n.Removed() { // It may have another ID by now.
+			rm.dismissClients()
 			rm.ends()
 		}
+	}
+}
+
+// dismissClients closes the clients' connections, so that they ask their load balancer or their
+// Sentinels for another node. Clients in cluster mode follow redirects instead.
+func (rm *Removal) dismissClients() {
+	if dismiss := rm.n.Options.OnLeaving; dismiss != nil && !rm.n.ClusterMode() && !rm.resetting.Load() {
+		dismiss()
 	}
 }

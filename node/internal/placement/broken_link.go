@@ -16,7 +16,7 @@ import (
 // In plain mode, a node forwards commands to the primaries of all shards. If the link between two nodes
 // breaks and both are primaries, neither can serve all keys, although each looks healthy to a Sentinel or
 // a load balancer. A primary therefore transfers its shards to a voter with fewer broken links, and no
-// shard moves to a node with more, so the role cannot circle. The control group moves too, because a node
+// shard moves to a node with more, so the role settles. The control group moves too, because a node
 // without the newest slot map cannot route. A link counts as broken if either end cannot call the other.
 //
 // The alternative was to fail the health checks of both nodes. That would not help their direct clients,

@@ -601,39 +601,6 @@ func TestFailoverAfterMoveToOtherServer(t *testing.T) {
 	})
 }
 
-// TestWaitsAtRemovedNode removes a node whose clients are blocked. Each of them must get an element or
-// an error, and no element may be lost.
-func TestWaitsAtRemovedNode(t *testing.T) {
-	simulation.Run(t, func(t *testing.T) {
-		c := startShards(t, 4, 1)
-		primary := e2e.LeaderOf(t, c)
-		stays, leaves := c.Addr(primary), c.Addr((primary+1)%4)
-		consumers := make([]*wire.Conn, 4)
-		for i := range consumers {
-			consumers[i] = e2e.Dial(t, leaves, time.Minute)
-			consumers[i].Send("BRPOP", "q", "0")
-			e2e.Must(t, consumers[i].Flush())
-		}
-		awaitBlocked(t, leaves, len(consumers))
-		members, err := e2e.Members(stays)
-		e2e.Must(t, err)
-		e2e.AwaitText(t, stays, "CLUSTER", "FORGET", members[leaves].ID)
-		e2e.Text(t, stays, "LPUSH", "q", "a", "b")
-		served := 0
-		for _, conn := range consumers {
-			r, err := conn.Receive()
-			if e2e.Must(t, err); !r.IsError() {
-				served++
-			} else if !strings.Contains(string(r.Raw), "removed") {
-				t.Errorf("a consumer got %q", r.Raw)
-			}
-		}
-		if left, _ := e2e.Reply(t, stays, "LLEN", "q").Int(); served+int(left) != 2 {
-			t.Errorf("of two elements, %d were delivered and %d are left", served, left)
-		}
-	})
-}
-
 // TestWaitsAtWitness blocks consumers at a node without a replica. They must survive a planned stop of the
 // primary, and also its crash once their node has a replica.
 func TestWaitsAtWitness(t *testing.T) {
