@@ -52,7 +52,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	end, reply, err := w.TakeResult()
 	// A client that is still connected sees fsm.Left only if its command was withdrawn.
 	for end == fsm.Left || s.stopsInDoubt(err) || (g.OutlivesLeader() || s.retired.Load()) && unserved(&op, w, end, err) {
-		if s.srv.closing.Load() || s.retired.Load() {
+		if s.closes() {
 			if s.mayResendAll() {
 				s.ending = true // Its client sends the command to another node.
 				return

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"time"
@@ -18,12 +19,15 @@ import (
 //  3. It closes the sending side of its connection, and discards input until the replies have arrived.
 //     A socket that is closed with unread input sends a reset, which discards its unsent replies.
 //
-// A client that keeps sending can prolong the second step until the cutoff, and one that does not read
-// can prolong any step until the context of Server.Close ends.
+// A client that keeps sending can prolong the second step until the cutoff. The session then takes what
+// has arrived, and no more. If that takes too long to run, it refuses the rest as in an outage (outage.go),
+// because a library repeats the whole pipeline if replies are missing. A client that does not read can
+// prolong any step until the context of Server.Close ends.
 
 const (
-	// cutoffAfter is how long after the start of Server.Close sessions may begin further commands.
+	// cutoffAfter is how long a closing session waits for input, and refuseAfter how long it runs commands.
 	cutoffAfter = 2 * time.Second
+	refuseAfter = 5 * time.Second
 
 	// lingerQuiet is how long a client must send nothing before its half-closed connection is closed.
 	// Idle clients do not notice that the server has closed its side.
@@ -38,12 +42,20 @@ func (s *Session) stopsInDoubt(err error) bool {
 	return errors.Is(err, store.ErrUncertain) && s.srv.closing.Load()
 }
 
-// cutOff ends each session after its running command.
-func (s *Server) cutOff() {
-	s.cutoff.Store(true)
-	for _, c := range s.sessions.all() {
-		c.interrupt()
+// closes reports whether the session is in these steps, because of Server.Close or Retire.
+func (s *Session) closes() bool { return s.srv.closing.Load() || s.retired.Load() }
+
+// limitDrain enforces the limits of a closing session, and reports whether the cutoff has passed.
+func (s *Session) limitDrain() bool {
+	if s.closesAt.IsZero() {
+		s.closesAt = *cmp.Or(s.srv.closedAt.Load(), new(time.Now()))
 	}
+	lasted := time.Since(s.closesAt)
+	if p := &s.pipeline; lasted >= refuseAfter && !p.refusing() {
+		p.refuse(s.in.received, errShuttingDown)
+	}
+	s.in.cutOff = lasted >= cutoffAfter
+	return s.in.cutOff
 }
 
 // linger implements the third step. It returns at once if the connection is closed.

@@ -32,8 +32,9 @@ const (
 	// Not in Redis, where a node has one keyspace.
 	errLeadsNothing = "CLUSTERDOWN This node is not the primary of any shard"
 
-	errNoLeader  = "TRYAGAIN The leader is not known yet, nothing was executed"
-	errKeylessTx = "ERR This command has no key and cannot be part of a transaction on a node that serves several shards"
+	errShuttingDown = "TRYAGAIN The node is shutting down, nothing was executed"
+	errNoLeader     = "TRYAGAIN The leader is not known yet, nothing was executed"
+	errKeylessTx    = "ERR This command has no key and cannot be part of a transaction on a node that serves several shards"
 )
 
 // replyFor returns the error reply for what a group's Do or Watch returned. All
@@ -75,7 +76,7 @@ func replyFor(err error, cluster bool, redirect func() string) string {
 		if cluster {
 			return "CLUSTERDOWN The node is shutting down"
 		}
-		return "TRYAGAIN The node is shutting down, nothing was executed"
+		return errShuttingDown
 	default:
 		return uncertain // The only reply that is never wrong.
 	}

@@ -13,12 +13,19 @@ type inputSource struct {
 	totalLimit *atomic.Int64 // Of the buffers of all clients, or 0.
 	queueGrown func()        // Enforces the budget for the queues of all clients.
 	lastWrite  *atomic.Int64 // When the output last made progress, in monotonic ns.
+
+	cutOff bool // The input ends once all that has arrived is read.
+	sealed bool // That has happened.
 }
 
 // receive adds input to the buffer. Without wait, it takes only the bytes that have arrived.
 func (in *input) receive(wait bool) (int, error) {
+	if in.sealed {
+		return 0, nil
+	}
 	counted := in.queue.size > 0 // Queued input was counted when it arrived.
 	n, err := in.fill(in.client.conn, wait, in.limit(), in.totalLimit.Load())
+	in.sealed = in.cutOff && err == nil && !in.full && !counted
 	if !counted {
 		in.count(n)
 	}

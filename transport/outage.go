@@ -33,7 +33,13 @@ func (p *pipeline) refusal() string {
 	if p.wrote.IsZero() {
 		return errOutage
 	}
-	return errNoLeader
+	return p.reason
+}
+
+// refuse makes the session refuse all further commands. It has read up to the offset end.
+func (p *pipeline) refuse(end int64, reason string) {
+	p.endPart(end)
+	p.refusedAt, p.refusedAfter, p.reason = time.Now(), end, reason
 }
 
 // noPrimary reports whether err means that nothing was executed, because the node has found no primary
@@ -48,8 +54,7 @@ func noPrimary(err error) bool {
 func (s *Session) refusesPipeline(err error) bool {
 	p := &s.pipeline
 	if !p.refusing() && noPrimary(err) && !s.auth.operator && !s.router().Cluster() {
-		p.endPart(s.in.received)
-		p.refusedAt, p.refusedAfter = time.Now(), s.in.received
+		p.refuse(s.in.received, errNoLeader)
 	}
 	return p.refusing()
 }
@@ -63,6 +68,9 @@ func (s *Session) checkPipeline() {
 	}
 	if !p.refusing() && (p.wrote.IsZero() || time.Since(p.wrote) < pipelineGap) {
 		return
+	}
+	if s.closes() {
+		_ = s.conn.SetReadDeadline(time.Time{}) // The interruption would fail the read.
 	}
 	left := 1
 	switch p.received = s.in.receiveMore(&left); {

@@ -33,8 +33,9 @@ type pipeline struct {
 	afterSmall bool  // The part before it was small.
 	execEnd    int64 // The offset after the last EXEC.
 
-	refusedAt    time.Time // When one of them found no primary, or zero.
+	refusedAt    time.Time // When the session began to refuse them, or zero.
 	refusedAfter int64     // The offset at that time.
+	reason       string    // The reply, if one of them has had an effect.
 }
 
 // endPart is called once the current part is known up to the offset end. If that part has begun a new
@@ -84,12 +85,12 @@ func (s *Session) midPipeline() bool {
 // A round calls it before it sends its last replies. A client that waits for those cannot begin another
 // pipeline, which would look like a part of this one.
 func (s *Session) awaitPart() bool {
-	closes := s.srv.closing.Load() || s.retired.Load()
+	closes := s.closes()
 	if !closes && s.hurried.Load() == 0 || !s.midPipeline() {
 		return false
 	}
 	for began, late := time.Now(), false; !late; time.Sleep(time.Millisecond) {
-		if s.srv.cutoff.Load() || s.overdue() || s.gone.Load() || !closes && s.overdueAtGate() {
+		if s.closes() && s.limitDrain() || s.gone.Load() || !closes && s.overdueAtGate() {
 			return false
 		}
 		late = time.Since(began) >= pipelineGap

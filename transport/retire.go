@@ -1,10 +1,6 @@
 package transport
 
-import (
-	"time"
-
-	"github.com/quorate/quorate/fsm"
-)
+import "github.com/quorate/quorate/fsm"
 
 // A demoted primary closes its clients' connections, because libraries ask a Sentinel for the
 // primary when they connect, but not when they get -READONLY. Redis Sentinel uses CLIENT KILL TYPE
@@ -42,15 +38,4 @@ func (s *Session) currentRole() Role {
 		return 0
 	}
 	return role
-}
-
-// overdue reports whether a retired session must end although its client keeps sending.
-func (s *Session) overdue() bool {
-	if !s.retired.Load() {
-		return false
-	}
-	if s.retiredAt.IsZero() {
-		s.retiredAt = time.Now()
-	}
-	return time.Since(s.retiredAt) >= cutoffAfter
 }

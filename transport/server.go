@@ -60,10 +60,10 @@ type Server struct {
 	freezes     freezes
 	recheck     chan struct{} // capacity 1: slots may have left this node
 	closing     atomic.Bool
-	cutoff      atomic.Bool    // sessions begin no more commands; see drain.go
-	blocked     atomic.Int64   // sessions that wait for a blocking command
-	timed       atomic.Int64   // those of them that have a timeout
-	wg          sync.WaitGroup // listeners, sessions, the janitor
+	closedAt    atomic.Pointer[time.Time] // when Close was first called
+	blocked     atomic.Int64              // sessions that wait for a blocking command
+	timed       atomic.Int64              // those of them that have a timeout
+	wg          sync.WaitGroup            // listeners, sessions, the janitor
 
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{} // guarded by mu; nil after Close
@@ -300,6 +300,7 @@ func (s *Server) Quiet(ctx context.Context, pause time.Duration) {
 func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
 	first := s.listeners != nil
+	s.closedAt.CompareAndSwap(nil, new(time.Now()))
 	s.closing.Store(true) // before the listeners close, so that Serve knows why
 	for l := range s.listeners {
 		l.Close()
@@ -312,7 +313,6 @@ func (s *Server) Close(ctx context.Context) error {
 	for _, c := range s.sessions.all() {
 		c.conn.SetReadDeadline(time.Unix(1, 0)) // wakes those that wait for input
 	}
-	defer time.AfterFunc(cutoffAfter, s.cutOff).Stop()
 	ended := make(chan struct{})
 	go func() { // Owned by this call. Stops when all others have, reports on ended.
 		s.wg.Wait()

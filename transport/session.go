@@ -82,7 +82,7 @@ type Session struct {
 	writing     atomic.Bool              // see beginWrite
 	hurried     atomic.Int64             // when FinishWrites found it writing, in monotonic ns, or 0
 	sawPrimary  bool                     // the server was a primary at one of its commands
-	retiredAt   time.Time                // when the session noticed that it is retired
+	closesAt    time.Time                // when it began to close; see limitDrain
 	lastDeposed int64                    // WriteGate.Deposed when it began to write
 	lateChecked int64                    // see mayBeLate
 	sentUnit    atomic.Int64             // when the last batch was sent, in monotonic ns
@@ -195,17 +195,12 @@ func (s *Session) read() (came, idle bool) {
 			return true, false
 		}
 		wait := !s.gone.Load()
-		if s.srv.closing.Load() { // See drain.go.
-			if s.conn.SetReadDeadline(time.Time{}); s.srv.cutoff.Load() {
-				return false, false
+		if s.closes() { // See drain.go.
+			var deadline time.Time
+			if wait = !s.limitDrain() && wait && s.in.start < len(s.in.buf); wait {
+				deadline = s.closesAt.Add(cutoffAfter)
 			}
-			wait = wait && s.in.start < len(s.in.buf)
-		} else if s.retired.Load() {
-			if s.overdue() {
-				return false, false
-			}
-			s.conn.SetReadDeadline(s.retiredAt.Add(cutoffAfter))
-			wait = wait && s.in.start < len(s.in.buf)
+			s.conn.SetReadDeadline(deadline)
 		}
 		n, err := s.in.receive(wait)
 		if n > 0 {
@@ -228,7 +223,7 @@ func (s *Session) read() (came, idle bool) {
 			s.in.shrink()
 			s.batch.unit.Ops, s.out.Buf, s.batch.side.Buf = nil, nil, nil
 			s.conn.SetReadDeadline(time.Time{})
-			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 && !s.srv.closing.Load() && !s.retired.Load() {
+			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 && !s.closes() {
 				return false, true
 			}
 		case errors.Is(err, errNoTurn): // the session or the server is closing
@@ -297,8 +292,8 @@ func (s *Session) round() bool {
 		if s.out.due() && !s.write() {
 			return false
 		}
-		if s.srv.cutoff.Load() || s.overdue() {
-			s.ending = true
+		if s.closes() {
+			s.limitDrain()
 		}
 		lim.unauth = s.auth.mustAuth()
 	}
@@ -389,7 +384,7 @@ func (s *Session) close() {
 	s.account()
 	s.tx.discard()
 	s.SetGuest(nil, false)
-	if s.leaveAll(); s.srv.closing.Load() || s.retired.Load() || s.pipeline.refusing() {
+	if s.leaveAll(); s.closes() || s.pipeline.refusing() {
 		s.linger()
 	}
 	s.conn.Close()
