@@ -78,8 +78,12 @@ func (s *Embedded) Watch(clients *transport.Server, demoted func() bool, stop <-
 	defer cancel()
 	n.Forwarder.ConfirmListenWith(func() bool { return s.askListened(ctx) })
 	wg.Go(func() { s.watch(ctx) })
-	for {
+	for removed := false; ; {
 		s.ports.Load().review()
+		was := removed
+		if removed = n.Removal.Removed(); removed && !was {
+			s.ports.Load().retire()
+		}
 		if demoted() {
 			n.Log().Info("this server is now a replica: its clients must ask for the new master")
 			clients.Retire()

@@ -66,6 +66,16 @@ func (p *portServers) listened() bool {
 	return slices.ContainsFunc(p.servers[:], func(s *transport.Server) bool { return s.Listened(switchMaster) })
 }
 
+// retire closes all connections, so that their clients turn to another Sentinel.
+func (p *portServers) retire() {
+	if p == nil {
+		return
+	}
+	for _, s := range p.servers {
+		s.Retire()
+	}
+}
+
 // review ends the sessions whose users were changed.
 func (p *portServers) review() {
 	if p == nil {

@@ -1,6 +1,7 @@
 package sentinelapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -243,8 +244,7 @@ func (s *service) compareLocked(n *node.Node, m *slots.Map, leader string, set *
 		s.master, s.since = s.configuredIn(m, set), now
 	}
 	if next := m.Nodes[leader]; next != nil && leader != s.master {
-		before := m.Nodes[s.master]
-		if before != nil {
+		if before := cmp.Or(m.Nodes[s.master], s.lastMaster); before != nil {
 			events = s.switched(n, m, before, next, set)
 		}
 		s.master, s.since, s.agreed = leader, now, false
@@ -255,6 +255,7 @@ func (s *service) compareLocked(n *node.Node, m *slots.Map, leader string, set *
 	if master == nil {
 		return events
 	}
+	s.lastMaster = master
 	// A pause of this process does not count as silence of the others. Redis calls this TILT.
 	s.clock.Longest = pingInterval
 	_, lost := s.clock.Passed(now)

@@ -33,6 +33,8 @@ type service struct {
 	clock  store.RunningClock // Detects pauses between refreshes.
 	agreed bool               // +odown has been published for the primary.
 	peers  map[string]*peer   // The other nodes by ID. Nil before the first refresh.
+
+	lastMaster *slots.Node // The slot map may lose it before its successor is known here.
 }
 
 // serviceOwner is what a service needs from the Sentinel that monitors it.
@@ -108,6 +110,9 @@ func (s *service) view() (serviceView, bool) {
 	if n == nil {
 		v.configured(s.started)
 		return v, v.master.node != nil
+	}
+	if n.Removal.Removed() { // It learns of no further change.
+		return v, false
 	}
 	m := n.Map()
 	v.nodes, v.self = len(m.Nodes), n.ID()

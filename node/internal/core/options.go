@@ -111,8 +111,8 @@ type Options struct {
 	// EndsRemoved reports whether the process should exit once the node is removed, which
 	// Removal.MemberRemoved then signals. Nil means false.
 	EndsRemoved func() bool
-	// OnLeaving is called in plain mode when the removal of this node begins, and again when it is
-	// complete, unless the node is resetting itself. It must not block, and may be nil.
+	// OnLeaving is called in plain mode when this node is being removed and is not the primary, and
+	// again when it has been removed, unless it is resetting itself. It must not block, and may be nil.
 	OnLeaving func()
 	// Caps the feature level. Nil or zero means the newest.
 	MaxLevel func() rules.Level

@@ -42,7 +42,8 @@ type Removal struct {
 	staying   atomic.Pointer[map[string]string]
 	resetting atomic.Bool // CLUSTER RESET is running.
 	// This node is being removed while it runs, in plain mode.
-	leaves atomic.Bool
+	leaves    atomic.Bool
+	dismissed atomic.Bool // It has closed its clients' connections for that reason.
 }
 
 // The methods of other parts that Removal calls.

@@ -68,7 +68,11 @@ func (rm *Removal) CheckRemoved(since time.Time) {
 	if !rm.n.ClusterMode() {
 		self := m.Nodes[id]
 		if self != nil {
-			if leaves := self.Leaving && !self.Stays && !self.Failed; !rm.leaves.Swap(leaves) && leaves {
+			rm.leaves.Store(self.Leaving && !self.Stays && !self.Failed)
+			// Sentinels would send the clients back while this node is the primary.
+			first := m.Groups[core.PlainGroup]
+			due := rm.leaves.Load() && first != nil && first.Leader != id
+			if !rm.dismissed.Swap(due) && due {
 				rm.dismissClients()
 			}
 		}

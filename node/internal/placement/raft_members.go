@@ -29,6 +29,12 @@ type Placement struct {
 	regrouping    regrouping
 	role          witnessRole
 	reportedVotes int // See LogVoters. Owned by the reconcile loop.
+
+	// When this node began to lead the first shard. Owned by the reconcile loop.
+	firstLed struct {
+		term  uint64
+		since time.Time
+	}
 }
 
 // The methods of other parts that Placement calls.

@@ -47,6 +47,9 @@ func (p *Placement) LogVoters(r *store.Replica, nodes int) {
 func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.Replica, first string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
+	if term := r.Serving(); r.ID() == core.PlainGroup && term != p.firstLed.term {
+		p.firstLed.term, p.firstLed.since = term, time.Now()
+	}
 	have := r.Members()
 	want := plainVoters(m, have, first)
 	var missing []*slots.Node
@@ -138,6 +141,10 @@ func (p *Placement) Voters() int {
 	return 0
 }
 
+// clientsMove is how long a leaving node keeps serving after a change of primary, so that the clients of
+// Sentinels can move to the new one.
+const clientsMove = time.Second
+
 // advanceRemoval performs the next removal step for leaving nodes that no longer vote in a group
 // which this node leads. It reports whether one succeeded. The first shard's leader unassigns the
 // node's replica, and the control leader then removes the node from the map. With several shards,
@@ -155,6 +162,8 @@ func (p *Placement) advanceRemoval(ctx context.Context, m *slots.Map, r *store.R
 		switch has := slices.Contains(mg.Members, id); {
 		case r.ID() == core.ControlGroup && (m.Holds(id) > 0 || m.Sharded()):
 			// Its replicas must move first.
+		case r.ID() == core.PlainGroup && has && p.n.Mux.Up(id) && time.Since(p.firstLed.since) < clientsMove:
+			p.n.Pace.Stir() // It may just have been the primary.
 		case r.ID() == core.PlainGroup && has:
 			others := slices.DeleteFunc(slices.Clone(mg.Members), func(m string) bool { return m == id })
 			return p.n.TryPropose(ctx, slots.Change{Members: &slots.Members{Group: core.PlainGroup, Nodes: others}})

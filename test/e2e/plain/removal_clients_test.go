@@ -60,6 +60,35 @@ func TestRemovalClosesConnections(t *testing.T) {
 	}
 }
 
+// TestSentinelsAnnounceRemovedPrimary removes the primary. Every Sentinel must announce its successor, and
+// its own must then send clients to the others.
+func TestSentinelsAnnounceRemovedPrimary(t *testing.T) {
+	t.Parallel()
+	c := startSentinelNodes(t, 4)
+	old := masterAt(t, c, 0)
+	stays := c.Addr((old + 1) % 4)
+	subscribers := make([]*wire.Conn, c.Len())
+	for i := range subscribers {
+		subscribers[i] = e2e.Dial(t, c.PagesAddr(i), 30*time.Second)
+		e2e.Must(t, e2e.ErrorOf(subscribers[i].Do("PSUBSCRIBE", "*")))
+	}
+	members, err := e2e.Members(stays)
+	e2e.Must(t, err)
+	e2e.AwaitText(t, stays, "CLUSTER", "FORGET", members[c.Addr(old)].ID)
+	for _, conn := range subscribers {
+		event(t, conn, "+switch-master", "mymaster "+strings.Replace(c.Addr(old), ":", " ", 1))
+	}
+	for err == nil {
+		_, err = subscribers[old].Receive()
+	}
+	if !errors.Is(err, io.EOF) {
+		t.Errorf("the removed Sentinel keeps its subscriber: %v", err)
+	}
+	if r, err := e2e.Ask(c.PagesAddr(old), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"); !r.Null {
+		t.Errorf("the removed Sentinel names %q, %v", r.Raw, err)
+	}
+}
+
 // TestWaitsAtRemovedNode removes a node whose consumers keep connecting to it. Each of them must get an
 // element or an error, and no element may be lost.
 func TestWaitsAtRemovedNode(t *testing.T) {

@@ -20,12 +20,17 @@ import (
 // startAsSentinels starts three nodes in plain mode with their HTTP ports enabled.
 func startAsSentinels(t *testing.T) *harness.Cluster {
 	t.Helper()
-	base, err := harness.PagesBase(3)
+	return startSentinelNodes(t, 3)
+}
+
+func startSentinelNodes(t *testing.T, nodes int) *harness.Cluster {
+	t.Helper()
+	base, err := harness.PagesBase(nodes)
 	e2e.Must(t, err)
-	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, PortBase: base, Args: harness.PagesArg})
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: nodes, PortBase: base, Args: harness.PagesArg})
 	e2e.Eventually(t, "all nodes know each other as Sentinels", func() error {
 		for i := range c.Len() {
-			if r, err := e2e.Ask(c.PagesAddr(i), "SENTINEL", "SENTINELS", "mymaster"); err != nil || len(r.Elems) != 2 {
+			if r, err := e2e.Ask(c.PagesAddr(i), "SENTINEL", "SENTINELS", "mymaster"); err != nil || len(r.Elems) != nodes-1 {
 				return fmt.Errorf("%s: %q %v", c.PagesAddr(i), r.Raw, err)
 			}
 		}
