@@ -121,6 +121,9 @@ func (s *Session) flush() bool {
 			b.drop(len(b.unit.Ops))
 			break
 		}
+		if s.closes() {
+			s.limitDrain()
+		}
 		if !b.unit.Writes() {
 			s.runUnit()
 		} else if !s.runWrites() {

@@ -16,8 +16,9 @@ import (
 //  1. It withdraws its blocked command. If that has been served meanwhile, it sends the reply.
 //  2. It runs the commands that have arrived, and waits for the rest of an incomplete command or
 //     pipeline (pipeline.go).
-//  3. It closes the sending side of its connection, and discards input until the replies have arrived.
-//     A socket that is closed with unread input sends a reset, which discards its unsent replies.
+//  3. It closes the sending side of its connection, and discards input until the client has had time to
+//     read the replies. A closed socket answers input with a reset, which discards its unsent replies,
+//     and makes some libraries discard the unread ones.
 //
 // A client that keeps sending can prolong the second step until the cutoff. The session then takes what
 // has arrived, and no more. If that takes too long to run, it refuses the rest as in an outage (outage.go),
@@ -32,6 +33,9 @@ const (
 	// lingerQuiet is how long a client must send nothing before its half-closed connection is closed.
 	// Idle clients do not notice that the server has closed its side.
 	lingerQuiet = 20 * time.Millisecond
+	// lingerUnread is how long after its last reply a client may take to read it and close its own side.
+	// It delays a stop, because the connections in a pool stay open.
+	lingerUnread = time.Second
 	// lingerLimit ends the third step if the server continues; see Retire.
 	lingerLimit = 5 * time.Second
 )
@@ -73,7 +77,7 @@ func (s *Session) linger() {
 	}
 	discarded := make([]byte, 1<<10)
 	for limit := time.Now().Add(lingerLimit); time.Now().Before(limit); {
-		quiet := time.Now().Add(lingerQuiet)
+		quiet := time.Now().Add(max(lingerQuiet, lingerUnread-time.Since(s.used)))
 		_ = socket.SetReadDeadline(quiet) // It fails only if the socket is closed, as does the read.
 		switch _, err := socket.Read(discarded); {
 		case err == nil:

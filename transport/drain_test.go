@@ -5,37 +5,98 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/certs"
+	"github.com/quorate/quorate/fsm"
 )
+
+const shuttingDownReply = "-" + errShuttingDown + "\r\n"
+
+// closeFor begins to close a server, and returns after the given time. The test waits for the rest.
+func closeFor(t *testing.T, s *Server, d time.Duration) {
+	closed := make(chan error)
+	go func() { closed <- s.Close(t.Context()) }()
+	t.Cleanup(func() { <-closed })
+	eventually(t, "the limit has passed", func() bool {
+		began := s.closedAt.Load()
+		return began != nil && time.Since(*began) > d
+	})
+}
 
 // TestDrainFinishesPipeline ends a session whose first command outlasts a limit. The rest of its pipeline
 // has arrived and must get replies, because a library would otherwise repeat the first command.
 func TestDrainFinishesPipeline(t *testing.T) {
-	const stopping = "-" + errShuttingDown + "\r\n"
 	for name, c := range map[string]struct {
-		pause time.Duration
-		reply string
-	}{"cutoff": {cutoffAfter, "+OK\r\n"}, "refusal": {refuseAfter, stopping}} {
+		pause  time.Duration
+		secure bool
+		reply  string
+	}{
+		"cutoff":          {cutoffAfter, false, "+OK\r\n"},
+		"cutoff with TLS": {cutoffAfter, true, "+OK\r\n"},
+		"refusal":         {refuseAfter, false, shuttingDownReply},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, g, addr := plainServer(t)
-			conn := dial(t, addr)
-			g.gate = make(chan struct{})
-			conn.send("INCR n", "PUBLISH channel message")
-			eventually(t, "the write is under way", func() bool { return g.waiting.Load() == 1 })
-			rest := slices.Repeat([]string{"SET k v"}, 1000) // It takes several reads.
-			conn.send(rest...)
-			closed := make(chan error)
-			go func() { closed <- s.Close(t.Context()) }()
-			eventually(t, "the limit has passed", func() bool {
-				began := s.closedAt.Load()
-				return began != nil && time.Since(*began) > c.pause
-			})
-			close(g.gate)
-			conn.want(":1\r\n:0\r\n" + strings.Repeat(c.reply, len(rest)))
-			conn.closed()
-			if err := <-closed; err != nil {
-				t.Error(err)
+			s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
+			conn := dial(t, s.plain)
+			if c.secure {
+				conn = s.dialTLS(t, "")
 			}
+			s.group.gate = make(chan struct{})
+			conn.send("INCR n", "PUBLISH channel message")
+			eventually(t, "the write is under way", func() bool { return s.group.waiting.Load() == 1 })
+			const parts, commands = 10, 60 // In the sizes in which redis-py sends them.
+			for range parts {
+				conn.send(slices.Repeat([]string{"SET k " + strings.Repeat("v", 93)}, commands)...)
+			}
+			closeFor(t, s.Server, c.pause)
+			close(s.group.gate)
+			conn.want(":1\r\n:0\r\n" + strings.Repeat(c.reply, parts*commands))
+			conn.closed()
 		})
+	}
+}
+
+// stepwiseGroup runs only the first operation of each batch, as happens with cross-shard commands.
+type stepwiseGroup struct{ *fakeGroup }
+
+func (g stepwiseGroup) Do(u *fsm.Unit) error {
+	first := u.Part(u.Ops[0])
+	if err := g.fakeGroup.Do(first); err != nil {
+		return err
+	}
+	u.BeginReply(0)
+	u.Reply.Append(first.Reply)
+	u.EndAt(1)
+	return nil
+}
+
+func TestDrainRefusesRestOfBatch(t *testing.T) {
+	t.Parallel()
+	g := stepwiseGroup{newFakeGroup(fsm.Options{})}
+	g.gate = make(chan struct{})
+	s, addr := startServer(t, Options{Router: plainRouter{g}})
+	conn := dial(t, addr)
+	conn.send("INCR n", "INCR n", "INCR n")
+	eventually(t, "the write is under way", func() bool { return g.waiting.Load() == 1 })
+	closeFor(t, s, refuseAfter)
+	close(g.gate)
+	conn.want(":1\r\n" + shuttingDownReply + shuttingDownReply)
+	conn.closed()
+}
+
+// TestDrainWaitsForBusyClient has a client that sends more before it reads a reply, as Node.js does after
+// a long callback. A write that fails would make it discard the reply, and repeat the command.
+func TestDrainWaitsForBusyClient(t *testing.T) {
+	s, _, addr := plainServer(t)
+	conn := dial(t, addr)
+	conn.do("INCR n", ":1\r\n")
+	began := time.Now()
+	conn.send("INCR n")
+	if err := s.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if took := time.Since(began); took < lingerUnread {
+		t.Errorf("the socket was closed %v after a reply that the client has not read", took)
 	}
 }

@@ -19,13 +19,25 @@ type inputSource struct {
 }
 
 // receive adds input to the buffer. Without wait, it takes only the bytes that have arrived.
-func (in *input) receive(wait bool) (int, error) {
-	if in.sealed {
-		return 0, nil
+func (in *input) receive(wait bool) (n int, err error) {
+	if !in.cutOff {
+		return in.receiveOnce(wait)
 	}
+	for !in.sealed { // A short read does not prove that nothing is left, least of all with TLS.
+		more, err := in.receiveOnce(false)
+		if err != nil && n == 0 {
+			return 0, err
+		}
+		if n, in.sealed = n+more, more == 0 && err == nil; in.full || err != nil {
+			break
+		}
+	}
+	return n, nil
+}
+
+func (in *input) receiveOnce(wait bool) (int, error) {
 	counted := in.queue.size > 0 // Queued input was counted when it arrived.
 	n, err := in.fill(in.client.conn, wait, in.limit(), in.totalLimit.Load())
-	in.sealed = in.cutOff && err == nil && !in.full && !counted
 	if !counted {
 		in.count(n)
 	}
