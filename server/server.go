@@ -344,7 +344,7 @@ func (s *server) close() error {
 	replies, cancelReplies := context.WithTimeout(context.Background(), drainTimeout+replyTimeout)
 	defer cancelReplies()
 	if err := clients.Close(replies); err != nil {
-		log.Warn("client connections were closed before their commands finished", "reason", err)
+		log.Warn("client connections were closed at the time limit: their last replies may be lost", "reason", err)
 	}
 	cancel()
 	<-regionsClosed

@@ -33,7 +33,7 @@ const (
 	// lingerQuiet is how long a client must send nothing before its half-closed connection is closed.
 	// Idle clients do not notice that the server has closed its side.
 	lingerQuiet = 20 * time.Millisecond
-	// lingerUnread is how long after its last reply a client may take to read it and close its own side.
+	// lingerUnread is how long a client may take to read its last reply, once that has arrived, and to close.
 	// It delays a stop, because the connections in a pool stay open.
 	lingerUnread = time.Second
 	// lingerLimit ends the third step if the server continues; see Retire.
@@ -69,6 +69,7 @@ func (s *Session) linger() {
 	if !ok {
 		return
 	}
+	arrived, inTransit := s.used, nonblock.Unsent(socket) // Later, the end of the stream counts as unsent too.
 	if secure, ok := s.conn.(*tlsConn); ok {
 		_ = secure.CloseWrite() // It sends close_notify. If that fails, so does the next call or the read.
 	}
@@ -77,12 +78,16 @@ func (s *Session) linger() {
 	}
 	discarded := make([]byte, 1<<10)
 	for limit := time.Now().Add(lingerLimit); time.Now().Before(limit); {
-		quiet := time.Now().Add(max(lingerQuiet, lingerUnread-time.Since(s.used)))
+		if inTransit {
+			arrived, inTransit = time.Now(), nonblock.Unsent(socket)
+		}
+		quiet := time.Now().Add(lingerQuiet)
 		_ = socket.SetReadDeadline(quiet) // It fails only if the socket is closed, as does the read.
 		switch _, err := socket.Read(discarded); {
 		case err == nil:
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			return
+		case inTransit, time.Since(arrived) < lingerUnread:
 		case !time.Now().Before(quiet) && !nonblock.Unsent(socket): // It may also have been interrupted.
 			return
 		}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -85,18 +86,29 @@ func TestDrainRefusesRestOfBatch(t *testing.T) {
 	conn.closed()
 }
 
-// TestDrainWaitsForBusyClient has a client that sends more before it reads a reply, as Node.js does after
-// a long callback. A write that fails would make it discard the reply, and repeat the command.
+// TestDrainWaitsForBusyClient checks that a client has time to read a reply after it has arrived. Node.js
+// may send more first, and if that fails, it discards the reply and repeats the command.
 func TestDrainWaitsForBusyClient(t *testing.T) {
-	s, _, addr := plainServer(t)
-	conn := dial(t, addr)
-	conn.do("INCR n", ":1\r\n")
-	began := time.Now()
-	conn.send("INCR n")
-	if err := s.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took < lingerUnread {
-		t.Errorf("the socket was closed %v after a reply that the client has not read", took)
+	for name, size := range map[string]int{"small reply": 1, "reply in transit": 1 << 20} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, g, addr := plainServer(t)
+			conn := dial(t, addr)
+			conn.do(fmt.Sprint("SETRANGE k ", size-1, " x"), fmt.Sprintf(":%d\r\n", size))
+			arrives := time.Now()
+			conn.send("GET k")
+			eventually(t, "the read has begun", func() bool { return g.units.Load() == 2 })
+			if size > 1 { // It does not fit into the client's socket.
+				closeFor(t, s, lingerUnread)
+				arrives = time.Now()
+			}
+			conn.want(fmt.Sprintf("$%d\r\n%sx\r\n", size, strings.Repeat("\x00", size-1)))
+			if err := s.Close(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if took := time.Since(arrives); took < lingerUnread {
+				t.Errorf("the socket was closed %v after the reply had arrived", took)
+			}
+		})
 	}
 }
