@@ -20,8 +20,8 @@ import (
 //     read the replies. A closed socket answers input with a reset, which discards its unsent replies,
 //     and makes some libraries discard the unread ones.
 //
-// A client that keeps sending can prolong the second step until the cutoff. The session then takes what
-// has arrived, and no more. If that takes too long to run, it refuses the rest as in an outage (outage.go),
+// A client that keeps sending can prolong the second step until the cutoff. The session then takes only
+// its backlog of input. If that takes too long to run, it refuses the rest as in an outage (outage.go),
 // because a library repeats the whole pipeline if replies are missing. A client that does not read can
 // prolong any step until the context of Server.Close ends.
 

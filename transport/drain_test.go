@@ -2,8 +2,10 @@ package transport
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,6 +57,33 @@ func TestDrainFinishesPipeline(t *testing.T) {
 			conn.want(":1\r\n:0\r\n" + strings.Repeat(c.reply, parts*commands))
 			conn.closed()
 		})
+	}
+}
+
+// refilledConn is a socket that its peer fills only after it has been found empty, as a proxy with a
+// backlog does. It has no end.
+type refilledConn struct {
+	net.Conn
+	reads int
+}
+
+func (c *refilledConn) TryRead(b []byte) (int, error) {
+	if c.reads++; c.reads%2 == 0 {
+		return 0, nil
+	}
+	return len(b), nil
+}
+
+func TestCutoffWaitsForBacklog(t *testing.T) {
+	allowSlowParts(t)
+	in := input{total: new(atomic.Int64)}
+	in.client, in.totalLimit = &connection{conn: &refilledConn{}, counts: &counters{}}, new(atomic.Int64)
+	in.limit, in.cutOff = func() int64 { return 1 << 30 }, true
+	for part := range 3 {
+		if n, err := in.receive(false); n == 0 {
+			t.Fatalf("the input has ended before part %d: %v", part, err)
+		}
+		in.start = len(in.buf)
 	}
 }
 

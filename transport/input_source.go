@@ -1,6 +1,9 @@
 package transport
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // This file reads from a client's socket within the memory limits for input. Bytes normally go to
 // the buffer from which commands are parsed. While a command or the output is blocked, they go to a
@@ -14,22 +17,39 @@ type inputSource struct {
 	queueGrown func()        // Enforces the budget for the queues of all clients.
 	lastWrite  *atomic.Int64 // When the output last made progress, in monotonic ns.
 
-	cutOff bool // The input ends once all that has arrived is read.
+	cutOff bool // The input ends once its backlog is read.
 	sealed bool // That has happened.
 }
 
 // receive adds input to the buffer. Without wait, it takes only the bytes that have arrived.
-func (in *input) receive(wait bool) (n int, err error) {
-	if !in.cutOff {
-		return in.receiveOnce(wait)
+func (in *input) receive(wait bool) (int, error) {
+	if in.cutOff {
+		return in.receiveRest()
 	}
-	for !in.sealed { // A short read does not prove that nothing is left, least of all with TLS.
+	return in.receiveOnce(wait)
+}
+
+// receiveRest is receive after the cutoff (drain.go). It fills the buffer, or else ends the input. A short
+// read does not prove that nothing is left, least of all with TLS. Nor does an empty socket after a full
+// buffer: a proxy or the client's kernel may hold a backlog, and needs a moment to send more.
+func (in *input) receiveRest() (n int, err error) {
+	var refilledBy time.Time
+	if in.full {
+		refilledBy = time.Now().Add(pipelineGap)
+	}
+	for !in.sealed {
+		late := time.Now().After(refilledBy)
 		more, err := in.receiveOnce(false)
-		if err != nil && n == 0 {
+		switch n += more; {
+		case err != nil && n == 0:
 			return 0, err
-		}
-		if n, in.sealed = n+more, more == 0 && err == nil; in.full || err != nil {
-			break
+		case err != nil, in.full:
+			return n, nil
+		case more > 0:
+		case late:
+			in.sealed = true
+		default:
+			time.Sleep(time.Millisecond)
 		}
 	}
 	return n, nil
