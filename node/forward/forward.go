@@ -455,8 +455,17 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 			return err
 		}
 	}
-	leave := f.enter(u)
-	defer leave()
+	leave, waited := f.enter(u)
+	if waited { // The client may have left, or the primary may have been lost.
+		if u.Abandoned != nil && u.Abandoned() {
+			leave()
+			return store.ErrAbandoned
+		}
+		if now := f.Leader(); now == nil || now.ID != to.ID {
+			leave()
+			return store.ErrNotLeader
+		}
+	}
 	number, subscription := f.fw.next.Add(1), f.invalidations.numberFor(to.ID)
 	req := make([]byte, 16, 128) // For the ticket's term and the lock on all keys.
 	binary.BigEndian.PutUint64(req[8:], u.Held)
@@ -473,7 +482,8 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 			err = store.ErrNotLeader
 		}
 	}
-	if errors.Is(err, store.ErrUncertain) {
+	// Recovery can last for a whole outage, in which other batches must still get their turn.
+	if leave(); errors.Is(err, store.ErrUncertain) {
 		a, err = f.recoverAnswer(t, u)
 	}
 	if err == nil {

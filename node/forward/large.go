@@ -79,12 +79,12 @@ func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
 }
 
 // enter waits until another batch may be forwarded, because the receiver refuses too many
-// concurrent calls. The caller must call leave once the batch is answered.
-func (f *Group) enter(u *fsm.Unit) (leave func()) {
+// concurrent calls. The caller must call leave once the batch's call has ended.
+func (f *Group) enter(u *fsm.Unit) (leave func(), waited bool) {
 	// These bypass the limit, because the batches that fill it may be waiting for them: commands
 	// such as SCRIPT KILL, cross-shard transactions, and batches under the lock on all keys.
 	if len(u.Ops) == 1 && u.Ops[0].Cmd != nil && u.Ops[0].Cmd.Aside != nil || u.Borrowed() != nil || u.Held != 0 {
-		return func() {}
+		return func() {}, false
 	}
 	semaphore := f.fw.inFlight
 	if u.OnlyRenews() {
@@ -92,7 +92,7 @@ func (f *Group) enter(u *fsm.Unit) (leave func()) {
 	}
 	select {
 	case semaphore <- struct{}{}:
-		return func() { <-semaphore }
+		return func() { <-semaphore }, false
 	default:
 	}
 	var extra chan struct{}
@@ -102,9 +102,9 @@ func (f *Group) enter(u *fsm.Unit) (leave func()) {
 	select {
 	case semaphore <- struct{}{}:
 	case extra <- struct{}{}:
-		return func() { <-extra }
+		return func() { <-extra }, true
 	}
-	return func() { <-semaphore }
+	return func() { <-semaphore }, true
 }
 
 // WorthTrying reports whether a session should send a script separately from writes, so that it can

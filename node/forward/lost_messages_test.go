@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/store"
 )
 
 // withPrimary runs a test with a node that forwards to a primary, on a virtual clock.
@@ -158,4 +159,36 @@ func TestEarlyResultSurvivesDisconnect(t *testing.T) {
 	if _, reply, err := u.Waiter.Result(); string(reply) != "+job\r\n" || err != nil {
 		t.Errorf("BLPOP replies %q, %v", reply, err)
 	}
+}
+
+// TestRecoveryHoldsNoSlot loses a write, whose outcome must then be recovered. That can last for a whole
+// outage, so it must not count against the limit of forwarded batches.
+func TestRecoveryHoldsNoSlot(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		primary.loseFirst(svcTicketUnit)
+		follower.leads.Store(true) // A ticket needs a local replica.
+		var held atomic.Int64
+		synctest.Wait()
+		follower.asked = func() { held.Store(int64(len(follower.fw.inFlight))) }
+		err := follower.fw.Group().forward(follower.m.Nodes[primary.id], unit("INCR", "n"))
+		if err == nil || held.Load() != 0 {
+			t.Errorf("recovery has held %d slots, and ended with %v", held.Load(), err)
+		}
+	})
+}
+
+// TestClientLeavesWhileWaitingForSlot checks that its write is dropped, because it could undo a later one.
+func TestClientLeavesWhileWaitingForSlot(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, _ *fakeNode) {
+		for range cap(follower.fw.inFlight) {
+			follower.fw.inFlight <- struct{}{}
+		}
+		var left atomic.Bool
+		time.AfterFunc(time.Second, func() { left.Store(true); <-follower.fw.inFlight })
+		u := unit("SET", "k", "old")
+		u.Abandoned = left.Load
+		if err := follower.fw.Group().Do(u); !errors.Is(err, store.ErrAbandoned) {
+			t.Errorf("the write has ended with %v", err)
+		}
+	})
 }
