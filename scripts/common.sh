@@ -52,11 +52,22 @@ detached() {
 	exec nohup "$@"
 }
 
-# is_process: process $1 runs, and has $2 on its command line, as IDs are used again. One that only waits to be reaped does not run.
+# is_process succeeds if process $1 runs and has $2 on its command line, because IDs are reused. A
+# process that only waits to be reaped does not run.
 is_process() {
 	local line
-	[[ $1 =~ ^[1-9][0-9]*$ ]] && kill -0 "$1" 2>/dev/null && line=$(describe_process "$1") &&
-		[[ $line != Z* && $line == *"${2:-}"* ]]
+	[[ $1 =~ ^[1-9][0-9]*$ ]] && kill -0 "$1" 2>/dev/null && line=$(describe_process "$1") || return 1
+	[[ $line != Z* && $line == *"${2:-}"* ]] || is_exiting "$1"
+}
+
+# is_exiting succeeds if process $1 has begun to exit, but may still hold its ports and locks. On
+# Linux, it has no command line by then, and its main thread can become a zombie before the others end.
+is_exiting() {
+	local stat fields exiting=4 # PF_EXITING
+	{ read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 1
+	read -r -a fields <<<"${stat##*) }"
+	local state=${fields[0]} flags=${fields[6]} threads=${fields[17]}
+	((flags & exiting)) && [[ $state != [ZX] || $threads -gt 1 ]]
 }
 
 # describe_process prints the state and the command line of a process. It prefers /proc, because

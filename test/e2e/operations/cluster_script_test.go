@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -25,8 +26,15 @@ import (
 // fakeNodeEnv makes the test binary act as a node, so that cluster.sh can be tested in isolation.
 // With "ok", the node reports a complete cluster, and with "first release" it does not report
 // completeness. With "learner", the cluster is available but never complete. With "incomplete" it
-// is unavailable, and with "broken" the node exits.
+// is unavailable, and with "broken" the node exits. With "slow exit", its main thread ends before the
+// others, which keep the port open.
 const fakeNodeEnv = "QUORATE_FAKE_NODE"
+
+func init() {
+	if os.Getenv(fakeNodeEnv) == "slow exit" {
+		runtime.LockOSThread() // Keeps fakeNode on the main thread.
+	}
+}
 
 // fakeNode reads its configuration as the server does and answers CLUSTER INFO until SIGTERM.
 func fakeNode(mode string) error {
@@ -73,6 +81,10 @@ func fakeNode(mode string) error {
 		}
 	}()
 	<-ctx.Done()
+	if mode == "slow exit" {
+		time.AfterFunc(time.Second, func() { os.Exit(0) })
+		_, _, _ = syscall.Syscall(syscall.SYS_EXIT, 0, 0, 0) // It does not return.
+	}
 	return nil
 }
 
@@ -196,6 +208,20 @@ func TestClusterScriptWithoutGo(t *testing.T) {
 	s.env = []string{"QUORATE_BIN=", "PATH=" + filepath.Dir(installed) + ":/usr/bin:/bin"}
 	s.want(true, "start --port "+strconv.Itoa(s.port), "Go is not installed, so the nodes run "+installed, "the cluster is up")
 	s.want(true, "clean", "removed")
+}
+
+// TestClusterScriptWaitsForAllThreads checks that a node counts as stopped only when its ports are free.
+func TestClusterScriptWaitsForAllThreads(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("the script sees threads only on Linux")
+	}
+	s := newScript(t)
+	s.mode = "slow exit"
+	s.want(true, "start --nodes 2 --port "+strconv.Itoa(s.port), "the cluster is up")
+	s.want(true, "restart 2", "restarted node 2")
+	s.want(true, "stop", "stopped")
+	s.want(true, "start", "started node 2", "the cluster is up")
 }
 
 // TestDetached checks that processes started by the scripts inherit no open files. Otherwise,
