@@ -168,6 +168,16 @@ func TestReceipts(t *testing.T) {
 				p.t.Errorf("the wait is %+v", w)
 			}
 		},
+		"a blocked read of the last entry skips none": func(p *logPair) {
+			p.run("XADD s 5-1 f v")
+			p.run("XDEL s 5-1")
+			u, r := p.send(true, "INCR n", "XREAD BLOCK 9 STREAMS s missing + +")
+			p.commit(1, u)
+			args := p.expect(r, 2, ":1\r\n").Waiter.Args()
+			if ids := bytes.Join(args[len(args)-2:], []byte(" ")); string(ids) != "5-1 0-0" {
+				p.t.Errorf("the wait continues at %s", ids)
+			}
+		},
 		"a blocked write is served later": func(p *logPair) {
 			u, r := p.send(true, "INCR n", "BLPOP a b 0")
 			p.commit(1, u)

@@ -259,7 +259,7 @@ func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules
 	if w.found {
 		return nil, nil, nil
 	}
-	b = &Blocked{Op: Op{Cmd: o.Cmd, Args: w.args, DB: o.DB, Slot: o.Slot, Across: slices.Clone(o.Across), NoTouch: o.NoTouch, RunAs: o.RunAs}, Timeout: w.wait.Timeout, wait: w.wait}
+	b = &Blocked{Op: Op{Cmd: o.Cmd, Args: w.Args(), DB: o.DB, Slot: o.Slot, Across: slices.Clone(o.Across), NoTouch: o.NoTouch, RunAs: o.RunAs}, Timeout: w.wait.Timeout, wait: w.wait}
 	for _, k := range w.keys {
 		b.Keys = append(b.Keys, []byte(k.key))
 	}

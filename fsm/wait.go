@@ -128,7 +128,12 @@ func (w *Waiter) Timeout() int64 { return w.wait.Timeout }
 
 // Args returns the arguments with which another attempt continues the wait, such as those of XREAD
 // with an ID in place of "$". It returns nil if they are unknown.
-func (w *Waiter) Args() [][]byte { return w.args }
+func (w *Waiter) Args() [][]byte {
+	if w.wait.Continued != nil {
+		return w.wait.Continued
+	}
+	return w.args
+}
 
 // Slot returns the hash slot of the first key.
 func (w *Waiter) Slot() int { return w.slot }
@@ -299,9 +304,9 @@ func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 	if args == nil {
 		args = c.Args
 	}
-	w.args = make([][]byte, len(args))
-	for i, a := range args {
-		w.args[i] = append([]byte(nil), a...)
+	w.args, _ = cloneArgs(args)
+	if wait.Continued != nil {
+		w.wait.Continued, _ = cloneArgs(wait.Continued)
 	}
 	if c.m.owned != nil {
 		w.locate()

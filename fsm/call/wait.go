@@ -16,6 +16,9 @@ type Wait struct {
 
 	// Args is the command to run when a key is ready. Nil means the original arguments.
 	Args [][]byte
+	// Continued is the command that continues the wait at another primary, or in several shards,
+	// where more than one write may have been applied by then. Nil means Args.
+	Continued [][]byte
 	// Only returns a copy of args that names only the given key. If it is nil, args is used as is.
 	Only func(args [][]byte, key []byte) [][]byte
 	// Has reports whether a value can serve the command. If it is nil, any value of Kind can.

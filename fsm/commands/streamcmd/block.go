@@ -3,6 +3,7 @@ package streamcmd
 import (
 	"bytes"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -22,7 +23,21 @@ func xreadgroupBlocks(args [][]byte) bool {
 // awaitStreams blocks an XREAD or XREADGROUP that has found nothing, if BLOCK was given, and
 // reports whether it did. It replaces "$" with the current last ID.
 func awaitStreams(c *call.ReadCall, r *streamRead) bool {
-	return r.block != noBlock && c.MayBlock() && c.Block(streamWait(c, r, addedAfter))
+	if r.block == noBlock || !c.MayBlock() {
+		return false
+	}
+	w := streamWait(c, r, addedAfter)
+	if slices.Contains(r.last, true) { // "+" would skip all but the last of the entries added meanwhile.
+		w.Continued = slices.Clone(w.Args)
+		ids := w.Continued[len(w.Args)-len(r.ids):]
+		for i, s := range r.streams {
+			if r.last[i] {
+				id, _ := r.startID([]byte("$"), s) // It fails only for XREADGROUP, which has no "+".
+				ids[i] = id.Append(nil)
+			}
+		}
+	}
+	return c.Block(w)
 }
 
 // resumedWait returns the Wait function of XREAD or XREADGROUP, whose arguments have no "$".
