@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/process"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/version"
 	"github.com/quorate/quorate/metrics"
@@ -311,8 +312,8 @@ func (s *server) run(ctx context.Context) error {
 // Shutdown has separate limits, so that a slow handover leaves clients time to finish commands.
 const (
 	handOverTimeout = 5 * time.Second
-	drainTimeout    = 5 * time.Second
-	replyTimeout    = time.Second // After drainTimeout, for the errors of commands that have given up.
+	drainTimeout    = retry.ShutdownTime
+	replyTimeout    = time.Second // After drainTimeout, for the errors of commands that have timed out.
 )
 
 // close shuts the server down in this order:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/store"
 )
 
@@ -28,7 +29,7 @@ import (
 const (
 	// cutoffAfter is how long a closing session waits for input, and refuseAfter how long it runs commands.
 	cutoffAfter = 2 * time.Second
-	refuseAfter = 5 * time.Second
+	refuseAfter = retry.ShutdownTime
 
 	// lingerQuiet is how long a client must send nothing before its half-closed connection is closed.
 	// Idle clients do not notice that the server has closed its side.

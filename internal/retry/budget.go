@@ -8,6 +8,9 @@ import (
 // BudgetTime is the size of a Budget. It covers several elections.
 const BudgetTime = 5 * time.Second
 
+// ShutdownTime is how long a server that stops still runs and retries its clients' commands.
+const ShutdownTime = 5 * time.Second
+
 // Budget limits the time that a request loses to failures, in all layers together. Only time that is
 // charged counts, so a transfer, a queue or a lock can take longer. The zero value is full, and safe
 // for concurrent use.

@@ -308,7 +308,7 @@ func (f *Group) verdict(err error, repeat bool) dispatch.Verdict {
 		return dispatch.Final(errGone)
 	case repeat && f.fw.n.Cut():
 		return dispatch.Final(err) // The session decides how a replica without a primary answers.
-	case f.fw.GivesUp():
+	case f.fw.RetriesEnded():
 		return dispatch.Final(store.ErrClosed)
 	}
 	return dispatch.Failed(err)
@@ -322,9 +322,9 @@ func (fw *Forwarder) LimitRetries(ctx context.Context) (lift func()) {
 	return func() { fw.retryLimiter.Store(nil) }
 }
 
-// GivesUp reports whether operations must fail instead of waiting for a primary, because of
+// RetriesEnded reports whether operations must fail instead of waiting for a primary, because of
 // LimitRetries or because this node was removed.
-func (fw *Forwarder) GivesUp() bool {
+func (fw *Forwarder) RetriesEnded() bool {
 	limit := fw.retryLimiter.Load()
 	return limit != nil && (*limit).Err() != nil || fw.opt.Removed != nil && fw.opt.Removed()
 }
@@ -456,13 +456,12 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 		}
 	}
 	leave, waited := f.enter(u)
+	defer func() { leave() }()
 	if waited { // The client may have left, or the primary may have been lost.
 		if u.Abandoned != nil && u.Abandoned() {
-			leave()
 			return store.ErrAbandoned
 		}
 		if now := f.Leader(); now == nil || now.ID != to.ID {
-			leave()
 			return store.ErrNotLeader
 		}
 	}
@@ -483,7 +482,9 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 		}
 	}
 	// Recovery can last for a whole outage, in which other batches must still get their turn.
-	if leave(); errors.Is(err, store.ErrUncertain) {
+	leave()
+	leave = func() {}
+	if errors.Is(err, store.ErrUncertain) {
 		a, err = f.recoverAnswer(t, u)
 	}
 	if err == nil {

@@ -89,9 +89,9 @@ var _ Group = (*store.Group)(nil)
 
 // Options configures a Coordinator.
 type Options struct {
-	Machine fsm.Options // the shards' options, for the scratch state machines that run reads
-	Logger  hclog.Logger
-	GivesUp func() bool // reports whether failed attempts must not be retried; it may be nil
+	Machine      fsm.Options // the shards' options, for the scratch state machines that run reads
+	Logger       hclog.Logger
+	RetriesEnded func() bool // reports whether failed attempts must not be retried; it may be nil
 }
 
 // Coordinator drives the cross-shard transactions of this node's clients. It also completes the

@@ -182,7 +182,7 @@ func (l *Coordinator) retryUntil(budget *retry.Budget, try func() (waited time.D
 
 // failed returns the verdict on an attempt that has had no effect.
 func (l *Coordinator) failed(err error) dispatch.Verdict {
-	if l.opt.GivesUp != nil && l.opt.GivesUp() {
+	if l.opt.RetriesEnded != nil && l.opt.RetriesEnded() {
 		return dispatch.Final(store.ErrClosed)
 	}
 	return dispatch.Failed(err)
