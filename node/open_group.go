@@ -23,6 +23,17 @@ import (
 // caller must have marked the group as busy. If the replica is new, life is its incarnation, and
 // members, if given, bootstrap the group. An existing replica ignores both.
 func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
+	err := n.openGroupOnce(group, life, members)
+	if errors.Is(err, errDiscarded) {
+		return n.openGroupOnce(group, life, nil)
+	}
+	return err
+}
+
+// errDiscarded means that a replica's files were damaged, and that it starts without them next time.
+var errDiscarded = errors.New("the damaged files will be discarded")
+
+func (n *Node) openGroupOnce(group uint32, life int, members []raft.Server) error {
 	// A new replica that a running node receives does not count as the node loading its data.
 	if id := n.core.Identity(); !n.core.IsFirstShard(group) && !id.Groups[group] && !n.Startup.IsLoading(core.StartupLoad) {
 		n.Startup.IgnoreLoad(group)
@@ -67,6 +78,9 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	}
 	g, err := store.OpenGroup(o)
 	if err != nil {
+		if n.core.Clustered() && n.Repair.DiscardIfDamaged(group, o.Replica.NodeID, files) {
+			err = errDiscarded
+		}
 		return errors.Join(err, t.Close(), files.Close())
 	}
 	n.replicas.Add(g) // Close waits for this function and then closes the replica.

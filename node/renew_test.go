@@ -1,9 +1,13 @@
 package node
 
 import (
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/storage"
 )
 
@@ -35,6 +39,39 @@ func TestOneReplicaGivesUpAtATime(t *testing.T) {
 			}
 		}
 		c.wait("all slots served", c.serves)
+	})
+}
+
+// TestDamagedSnapshotAtStart checks that a node rebuilds the replica, but only if the others can spare it.
+func TestDamagedSnapshotAtStart(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		c := startClusterWith(t, 3, calm)
+		c.wait("all slots served", c.serves)
+		if _, err := c.do("SET", "kept", "value"); err != nil {
+			t.Fatal(err)
+		}
+		c.wait("node 2 has the key", func() bool { return valueAt(c.nodes[2], "kept") == "value" })
+		g := c.nodes[2].Router.GroupOf([]byte("kept"))
+		if err := g.Snapshots.Save(); err != nil {
+			t.Fatal(err)
+		}
+		c.stop(1)
+		c.stop(2)
+		paths, _ := filepath.Glob(filepath.Join(datadir.GroupDir(c.opts[2].Dir, g.ID()), "snapshots", "*", "state.bin"))
+		if len(paths) != 1 || os.Truncate(paths[0], 20) != nil {
+			t.Fatalf("cannot damage the snapshots %q", paths)
+		}
+		c.start(2)
+		time.Sleep(10 * time.Second) // In simulated time.
+		if _, err := os.Stat(paths[0]); err != nil {
+			t.Errorf("the files were discarded while only one other replica was running: %v", err)
+		}
+		c.start(1)
+		c.wait("node 2 has the key again, and votes", func() bool {
+			g := c.nodes[2].Router.GroupOf([]byte("kept"))
+			return g != nil && valueAt(c.nodes[2], "kept") == "value" && !g.Recovering()
+		})
 	})
 }
 

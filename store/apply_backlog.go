@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -29,9 +30,8 @@ const omitted = "content omitted"
 // backlogLog is the library's view of the log.
 type backlogLog struct{ endTrackingLog }
 
-// GetLog implements raft.LogStore. It may omit the content of a command that the library reads for
-// its queue, if the size times the number of entries ahead of it exceeds backlogBytes. For a follower,
-// the library needs to know only whether an entry exists, because the flow reads it (flow.go).
+// GetLog implements raft.LogStore. For a follower, the library needs to know only whether an entry
+// exists, because the flow reads it (flow.go).
 func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
 	if held := b.r.logs.inMemory(index, l); held && !headroom.Limited() {
 		return nil // Reading it from the disk again would slow down a replica that is already behind.
@@ -46,10 +46,21 @@ func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
 	// so an entry could be gone before its turn.
 	_, shard := b.r.opt.FSM.(groupFSM)
 	ahead := int64(index - min(index, b.r.begin.applied.Load()+1))
-	if !shard || ahead == 0 || !raftaccess.ReadsForApply() {
-		return b.endTrackingLog.GetLog(index, l)
+	var err error
+	if shard && ahead > 0 && raftaccess.ReadsForApply() {
+		err = b.readUpTo(knob.ApplyBacklog.Of64(backlogBytes)/ahead, index, l)
+	} else {
+		err = b.endTrackingLog.GetLog(index, l)
 	}
-	largest := knob.ApplyBacklog.Of64(backlogBytes) / ahead
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && raftaccess.ReadsForApply() { // The library would panic.
+		b.r.lacksEntry(index, err)
+		*l, err = raft.Log{Index: index, Type: raft.LogNoop}, nil
+	}
+	return err
+}
+
+// readUpTo reads an entry, but omits the content of a command that has more than largest bytes.
+func (b backlogLog) readUpTo(largest int64, index uint64, l *raft.Log) error {
 	file, ok := b.r.opt.Files.Log.(*wal.Log)
 	if !ok || file.Bytes(index, index) <= largest || file.GetHeader(index, l) != nil || l.Type != raft.LogCommand {
 		if err := b.endTrackingLog.GetLog(index, l); err != nil || l.Type != raft.LogCommand || int64(len(l.Data)) <= largest {
@@ -73,9 +84,19 @@ func (r *Replica) withContent(l *raft.Log) *raft.Log {
 		return whole
 	}
 	if err := r.logs.GetLog(l.Index, whole); err != nil {
-		panic(fmt.Errorf("cannot read committed entry %d: %w", l.Index, err)) // As in the library.
+		r.lacksEntry(l.Index, err)
 	}
 	return whole
+}
+
+// lacksEntry ends the process, because an entry that must be applied cannot be read.
+func (r *Replica) lacksEntry(index uint64, err error) {
+	r.gap.Store(true)
+	err = fmt.Errorf("cannot read committed entry %d: %w; %w", index, err, errNoIntactCopy)
+	if r.opt.Disk == nil {
+		panic(err)
+	}
+	r.opt.Disk.fatal(err)
 }
 
 func (r *Replica) contentBuffer(size int) []byte {

@@ -3,11 +3,14 @@ package store
 import (
 	"errors"
 	"fmt"
+
+	"github.com/hashicorp/raft"
 )
 
-// A replica that has diverged deletes its log and snapshots, and recovers the state from the other
-// replicas (recovering.go). It keeps its term and vote. The intent is persisted first, and carried
-// out when the files are next opened, so a deletion that a crash interrupts is repeated.
+// A replica that has diverged, or whose snapshot is damaged at its start, deletes its log and
+// snapshots, and recovers the state from the other replicas (recovering.go). It keeps its term and
+// vote. The intent is persisted first, and carried out when the files are next opened, so a deletion
+// that a crash interrupts is repeated.
 
 // keyDiscard is the stable store's key for the reason of a pending discard. If the value is empty
 // or absent, none is pending.
@@ -16,6 +19,26 @@ const keyDiscard = "quorate-discard"
 // SetDiscard marks the replica's log and snapshots for deletion when its files are next opened.
 func (r *Replica) SetDiscard(reason string) error {
 	return r.files.Stable.Set([]byte(keyDiscard), []byte(reason))
+}
+
+// DiscardIfDamaged verifies the snapshot of a replica that has failed to start. If that is damaged,
+// and spared returns true for the group's members, it marks the files as SetDiscard does. It reports
+// whether it has marked them.
+func (f *Files) DiscardIfDamaged(spared func([]raft.Server) bool) bool {
+	snapshots, ok := f.Snapshots.(*snapshotFiles)
+	all, err := f.Snapshots.List()
+	if !ok || err != nil || len(all) == 0 {
+		return false
+	}
+	if _, content, err := snapshots.Open(all[0].ID); err == nil {
+		_ = content.Close() // It was only read.
+	}
+	last, err := f.Log.LastIndex()
+	if err != nil || !snapshots.newestIsDamaged() {
+		return false
+	}
+	members, _ := lastConfiguration(all[0].Configuration, f.Log, all[0].Index+1, last) // The log may be damaged too.
+	return spared(members.Servers) && f.Stable.Set([]byte(keyDiscard), []byte(ErrSnapshotChecksum.Error())) == nil
 }
 
 // clearer is a log or snapshot store that can delete all of its content.

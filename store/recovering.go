@@ -67,13 +67,9 @@ func Voters(dir string, log *wal.Log) (ids []string, err error) {
 	if a.Snapshot != nil {
 		members = a.Snapshot.Configuration
 	}
-	for i := first; err == nil && i <= last; i++ {
-		l, err := a.Entry(i)
-		if err != nil {
+	if err == nil {
+		if members, err = lastConfiguration(members, a.log, first, last); err != nil {
 			return nil, err
-		}
-		if l.Type == raft.LogConfiguration {
-			members = raft.DecodeConfiguration(l.Data)
 		}
 	}
 	for _, s := range members.Servers {
@@ -82,6 +78,20 @@ func Voters(dir string, log *wal.Log) (ids []string, err error) {
 		}
 	}
 	return ids, err
+}
+
+// lastConfiguration returns the last configuration in a range of entries, or c if they have none.
+func lastConfiguration(c raft.Configuration, log raft.LogStore, first, last uint64) (raft.Configuration, error) {
+	for i := last; i >= first && i > 0; i-- {
+		var l raft.Log
+		if err := log.GetLog(i, &l); err != nil {
+			return c, fmt.Errorf("log entry %d: %w", i, err)
+		}
+		if l.Type == raft.LogConfiguration {
+			return raft.DecodeConfiguration(l.Data), nil
+		}
+	}
+	return c, nil
 }
 
 // readRecovering notes at the start whether the replica recovers.

@@ -565,7 +565,9 @@ func (f gatedFSM) Apply(l *raft.Log) any {
 		f.r.gap.Store(true)
 		return ErrClosed
 	}
-	l = f.r.withContent(l)
+	if l = f.r.withContent(l); f.r.gap.Load() {
+		return ErrClosed
+	}
 	headroom.Collect(0)
 	if d := f.r.opt.Disk; simulated.Supported && d != nil && d.host != nil {
 		d.host.Applied(f.r.opt.Group, l.Index, l.Term, l.Data)

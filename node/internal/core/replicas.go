@@ -357,6 +357,7 @@ func (r *Replicas) start(m *slots.Map, mg *slots.Group) {
 	}
 	if err := r.OpenBusy(mg.ID, mg.Life(r.n.ID()), members); err != nil {
 		r.n.Options.Fatal(fmt.Errorf("start group %d: %w", mg.ID, err))
+		return
 	}
 	r.n.Wake()
 }

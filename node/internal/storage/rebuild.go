@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/store"
 )
 
@@ -59,19 +61,47 @@ func (rp *Repair) unsound(g *store.Group) bool {
 // the intent to discard remains published.
 func (rp *Repair) othersSound(g *store.Group) bool {
 	rp.discarding.Store(g.ID(), true)
+	sound := rp.soundWithout(g.ID(), g.Self(), g.Members())
+	if !sound {
+		rp.discarding.Delete(g.ID())
+	}
+	return sound
+}
+
+// soundWithout reports whether a majority of a shard's voters is healthy without the replica self.
+func (rp *Repair) soundWithout(group uint32, self string, members []raft.Server) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), comparePoll)
 	defer cancel()
-	said := majority(g.Members(), func(m raft.Server) opinion {
-		if string(m.ID) == g.Self() {
+	return accepted == majority(members, func(m raft.Server) opinion {
+		if string(m.ID) == self {
 			return unknown
 		}
-		if r, err := rp.sumOf(ctx, m, sumRequest{Group: g.ID()}); err != nil || r.Unsound {
+		if r, err := rp.sumOf(ctx, m, sumRequest{Group: group}); err != nil || r.Unsound {
 			return unknown
 		}
 		return accepted
 	})
-	if said != accepted {
-		rp.discarding.Delete(g.ID())
-	}
-	return said == accepted
+}
+
+// peersWithin is how long a replica with a damaged snapshot waits for the others, which may be starting too.
+const peersWithin = 30 * time.Second
+
+// DiscardIfDamaged is called when the replica self has failed to start. If its snapshot is damaged and
+// the other replicas can spare it, the files are marked for deletion, and the result is true. The
+// replica is not open, so no other replica counts on it meanwhile.
+func (rp *Repair) DiscardIfDamaged(group uint32, self string, files *store.Files) bool {
+	return !rp.n.Stopping() && files.DiscardIfDamaged(func(members []raft.Server) bool {
+		voters := core.VoterIDs(members)
+		if slices.Contains(voters, self) && len(voters) < 3 {
+			return false // The others are no majority.
+		}
+		rp.n.Log.Error("a replica's snapshot is damaged: rebuilding it as soon as a majority of the other "+
+			"replicas is healthy; check the disk", "group", group)
+		for limit := time.Now().Add(peersWithin); !rp.soundWithout(group, self, members); {
+			if rp.n.Sleep(context.Background(), renewAgain); rp.n.Stopping() || time.Now().After(limit) {
+				return false
+			}
+		}
+		return true
+	})
 }
