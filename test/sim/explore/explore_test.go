@@ -76,6 +76,10 @@ func TestDrills(t *testing.T) { runSearch(t, NewDrill, []uint64{1, 2, 3}) }
 // TestExplore.
 func TestFailovers(t *testing.T) { runSearch(t, NewFailovers, []uint64{1, 2}) }
 
+// TestRecoveries checks that replicas catch up despite damaged files, and that slow disks do not prevent
+// an election. It takes the same flags as TestExplore.
+func TestRecoveries(t *testing.T) { runSearch(t, NewRecoveries, []uint64{9}) }
+
 func runSearch(t *testing.T, plan func(seed uint64) *Plan, fixed []uint64) {
 	if !simulated.Supported {
 		t.Skip("the build tag hooks is not set")

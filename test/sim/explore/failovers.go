@@ -46,6 +46,9 @@ func NewFailovers(seed uint64) *Plan {
 		other.At, other.For = at+recovery/2, time.Second
 		p.Faults = append(p.Faults, down, other)
 	}
+	if last := &p.Faults[len(p.Faults)-1]; p.Orderly && seed%2 == 0 { // A removal is a planned stop too.
+		last.Kind, last.For = "replacement", recovery
+	}
 	p.Features = p.deployment().Limit(p.Features)
 	return p
 }

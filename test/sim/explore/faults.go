@@ -1,12 +1,9 @@
 package explore
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -103,7 +100,8 @@ func (w *world) inject(ctx context.Context, f Fault, m *machine) {
 	w.note("%s of %s begins (size %d)", f.Kind, m.name, f.Size)
 	w.faults.Add(1)
 	defer func() { w.healed.Store(time.Now().UnixNano()); w.faults.Add(-1) }()
-	kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.name == f.Kind })].run(strike{ctx, m, w, f.Size})
+	all := slices.Concat(kinds, recoveryKinds)
+	all[slices.IndexFunc(all, func(k kind) bool { return k.name == f.Kind })].run(strike{ctx, m, w, f.Size})
 	w.note("%s of %s ends", f.Kind, m.name)
 }
 
@@ -170,16 +168,7 @@ func (s strike) damage() {
 // damageLog kills the server, and flips a bit in the written part of its log.
 func (s strike) damageLog() {
 	s.kill()
-	s.w.exclusively(func() {
-		segments, err := filepath.Glob(filepath.Join(s.dir, "quorate-data", "log", "*.log"))
-		must(err)
-		path := segments[s.size%len(segments)]
-		content, err := os.ReadFile(path)
-		must(err)
-		// The first half excludes the newest record, whose damage looks like an unfinished write.
-		content[len(bytes.TrimRight(content, "\x00"))/2*s.size/1000] ^= 1
-		must(os.WriteFile(path, content, 0o600))
-	})
+	s.w.exclusively(func() { flipBit(s.dir, "log/*.log", s.size) })
 }
 
 func (s strike) fillDisk(leaving int64) {

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -179,14 +180,18 @@ func (p *process) Diverged(group uint32) {
 	}
 }
 
-// Exit implements simulated.Host. A server may exit only if its disk hangs, or has lost all of its
-// free space since the server last measured it.
+// lacksCopy matches the errors of a server that has found damage, and has no intact copy at hand.
+var lacksCopy = regexp.MustCompile(`no intact copy in memory|cannot read the newest snapshot`)
+
+// Exit implements simulated.Host. A server may exit only if its disk hangs, has lost all of its free
+// space since the server last measured it, or is damaged. It must then recover after a restart.
 func (p *process) Exit(err error) {
 	if p.Dead() {
 		return
 	}
 	surprised := errors.Is(err, syscall.ENOSPC) && time.Since(time.Unix(0, p.filled.Load())) < 6*time.Second
-	if p.hung.Load()+p.blocked.Load() == 0 && !surprised {
+	damaged := p.w.badDisk.Load() == p.name && lacksCopy.MatchString(err.Error())
+	if p.hung.Load()+p.blocked.Load() == 0 && !surprised && !damaged {
 		p.w.report(&mixed.Finding{Kind: "fatal error", Subject: p.name, Detail: err.Error()})
 	}
 	p.w.note("%s exits: %v", p.name, err)

@@ -54,6 +54,8 @@ type site struct {
 	loses   atomic.Bool   // A fault has taken a node's data. At most one does, so that a majority keeps it.
 	damaged atomic.Uint32 // The shard in which that fault has altered a replica's memory, or 0.
 
+	badDisk atomic.Value // The name of the machine whose files are damaged while it runs.
+
 	kinds sync.Map // The kinds of new findings so far.
 
 	mu     sync.Mutex

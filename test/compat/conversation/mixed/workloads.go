@@ -52,6 +52,9 @@ func (w *Workloads) Start(ctx context.Context, s *Server, pause time.Duration) {
 			run(func() { w.documents.query(ctx, s, node, 2*pause) })
 			run(func() { w.documents.listen(ctx, s, node, pause) })
 		}
+		if s.Orderly {
+			run(func() { sendInParts(ctx, s, node, w.report) })
+		}
 		if s.LongWait > 0 {
 			run(func() { w.queue.waitInVain(s, node) })
 		}

@@ -1,0 +1,42 @@
+package mixed
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/test/wire"
+)
+
+// sendInParts sends large pipelines in several writes, as redis-py does, until ctx ends. A planned stop
+// must answer all of a pipeline or none of it, because a library repeats one that lacks a reply.
+func sendInParts(ctx context.Context, s *Server, node int, report func(*Finding)) {
+	const pause = 50 * time.Millisecond // The server promises to wait twice as long for the next part.
+	value := strings.Repeat("x", 4<<10)
+	s.client(ctx, node, pause, func(conn *wire.Conn) (replies []wire.Reply) {
+		parts := 2 + rand.IntN(3)
+		for i := range parts {
+			if i > 0 {
+				time.Sleep(rand.N(pause))
+			}
+			if conn.Send("SET", "{a}part", value); conn.Flush() != nil {
+				break // The replies so far can still be read.
+			}
+		}
+		written := false
+		for range parts {
+			r, err := conn.Receive()
+			if err != nil && written {
+				report(&Finding{Kind: "a planned stop cuts a pipeline", Detail: fmt.Sprintf("%d of %d replies, and then: %v", len(replies), parts, err)})
+			}
+			if err != nil {
+				return nil
+			}
+			replies, written = append(replies, r), written || !r.IsError()
+		}
+		s.failed("a pipeline in parts", replies, nil, report)
+		return replies
+	})
+}
