@@ -9,7 +9,7 @@ import (
 
 func TestPage(t *testing.T) {
 	m := New(func() []GroupFigures {
-		return []GroupFigures{{Group: "1", State: "Leader", Term: 7, AppliedIndex: 42, Serving: true},
+		return []GroupFigures{{Group: "1", State: "Leader", Term: 7, AppliedIndex: 42, Serving: true, ReplicaLag: 1500 * time.Millisecond},
 			{Group: "2", State: "Follower", LastContact: time.Now().Add(-time.Hour)}}
 	}, func() ServerFigures {
 		return ServerFigures{Clients: 3, ArchiveBehind: 90 * time.Second, ArchiveOK: true, ArchiveDamage: 2, ClusterComplete: true, UsedMemory: 1 << 20, EvictedKeys: 5, RDBLastSave: time.Unix(1700000000, 0), AOFWriteFailed: true}
@@ -35,6 +35,7 @@ func TestPage(t *testing.T) {
 		`quorate_group_state{group="1",state="Leader"} 1`,
 		`quorate_group_state{group="1",state="Follower"} 0`,
 		`quorate_group_applied_index{group="1"} 42`,
+		`quorate_group_replica_lag_seconds{group="1"} 1.5`,
 		`quorate_log_write_duration_seconds_count 1`,
 		`quorate_clients 3`,
 		`quorate_used_memory_bytes 1.048576e+06`,
