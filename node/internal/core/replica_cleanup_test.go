@@ -77,7 +77,7 @@ func TestForget(t *testing.T) {
 		// A new replica of the same group is empty.
 		r.n.Disk = &store.Disk{} // It only has to be non-nil.
 		r.mu.Lock()
-		f, err := r.filesLocked(7, 2)
+		f, err := r.files(7, 2)
 		r.mu.Unlock()
 		if err != nil {
 			t.Fatalf("%s: nothing can be opened in its place: %v", what, err)

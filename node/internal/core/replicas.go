@@ -41,7 +41,7 @@ type Replicas struct {
 	// Serializes changes of the fsync policy, and guards Options.Fsync once the log is open.
 	fsync sync.Mutex
 
-	// mu guards the fields in this block. It is held while a replica's files are opened, which
+	// mu guards the fields in this block. It is held while a new replica's files are created, which
 	// serializes that.
 	mu     simulated.Mutex
 	groups map[uint32]*store.Group // The open shards.
@@ -72,16 +72,19 @@ func (r *Replicas) DirOf(group uint32) string { return datadir.GroupDir(r.n.Opti
 // OpenFiles opens a replica's files and returns its incarnation, which is life if the replica is
 // new.
 func (r *Replicas) OpenFiles(group uint32, life int) (*store.Files, int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	f, err := r.filesLocked(group, life)
+	// Existing replicas open concurrently, because each needs several flushes.
+	if id := r.n.Identity(); !id.Groups[group] || !r.IsBusy(group) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+	}
+	f, err := r.files(group, life)
 	id := r.n.Identity()
 	return f, id.Life(group), err
 }
 
-// filesLocked opens a group's files, after making sure that this node either never had the replica
-// or still has it.
-func (r *Replicas) filesLocked(group uint32, life int) (*store.Files, error) {
+// files opens a group's files, after making sure that this node either never had the replica or still
+// has it. The identity must not change meanwhile, so the caller holds mu or has marked the group as busy.
+func (r *Replicas) files(group uint32, life int) (*store.Files, error) {
 	id := r.n.Identity()
 	if id.Groups[group] && r.n.Disk != nil {
 		if err := r.lost(group); err != nil {
@@ -139,7 +142,7 @@ func (r *Replicas) OpenControl() error {
 }
 
 func (r *Replicas) openControlLocked() error {
-	files, err := r.filesLocked(ControlGroup, 1)
+	files, err := r.files(ControlGroup, 1)
 	if err != nil {
 		return err
 	}
