@@ -16,6 +16,27 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
+// TestDescriptionIsRestored destroys a snapshot's description while its replica runs.
+func TestDescriptionIsRestored(t *testing.T) {
+	s, err := openSnapshots(t.TempDir(), hclog.NewNullLogger())
+	must(t, err)
+	for i, damage := range []func(path string) error{
+		func(path string) error { return os.WriteFile(path, make([]byte, 200), 0o600) },
+		func(path string) error { return os.Truncate(path, 30) },
+		os.Remove,
+	} {
+		sink, err := s.Create(raft.SnapshotVersionMax, uint64(40+i), 3, raft.Configuration{}, 7, nil)
+		must(t, err)
+		must(t, sink.Close())
+		must(t, damage(filepath.Join(s.dir, sink.ID(), snapshotAbout)))
+		if all, err := s.List(); err != nil || len(all) != 1 || all[0].ID != sink.ID() {
+			t.Fatalf("damage %d: the snapshots are %+v, %v", i, all, err)
+		}
+		_, err = readMeta(s.dir, sink.ID())
+		must(t, err)
+	}
+}
+
 // TestDamagedDescription flips bits of a snapshot's description: it says the same as before.
 func TestDamagedDescription(t *testing.T) {
 	dir := t.TempDir()

@@ -96,7 +96,7 @@ func (h History) Newest() (*Saved, error) {
 	if !ok {
 		return nil, errors.New("this replica's snapshots aren't in files")
 	}
-	meta, _, err := newestSnapshot(files.dir)
+	meta, _, err := files.newest()
 	if err != nil || meta == nil {
 		return nil, err
 	}

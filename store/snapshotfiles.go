@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -42,6 +43,31 @@ type snapshotFiles struct {
 
 	damaged     atomic.Pointer[string] // the last snapshot that did not match its checksum
 	damageFound chan struct{}          // capacity 1
+
+	mu    sync.Mutex
+	known *snapshotMeta // The newest description that was read, or nil. Guarded by mu.
+}
+
+// newest is like newestSnapshot. If the description has been damaged since it was last read, it first
+// writes it again from memory.
+func (s *snapshotFiles) newest() (newest *snapshotMeta, older []string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	newest, older, err = newestSnapshot(s.dir)
+	if damage := err; s.known != nil && (errors.Is(err, checksum.ErrDamaged) || unreadable(err)) && s.known.write(filepath.Join(s.dir, s.known.ID)) == nil {
+		if newest, older, err = newestSnapshot(s.dir); err == nil {
+			s.log.Error("a file of this replica was damaged, and has been replaced; check the disk", "error", damage)
+		}
+	}
+	if newest != nil {
+		s.known = new(*newest)
+	}
+	return newest, older, err
+}
+
+// unreadable reports whether an error means that a file is lost, or that the disk cannot read it.
+func unreadable(err error) bool {
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
 }
 
 // newestIsDamaged reports whether Open has found the newest snapshot damaged.
@@ -50,7 +76,7 @@ func (s *snapshotFiles) newestIsDamaged() bool {
 	if id == nil {
 		return false
 	}
-	newest, _, err := newestSnapshot(s.dir)
+	newest, _, err := s.newest()
 	return err == nil && newest != nil && newest.ID == *id
 }
 
@@ -76,7 +102,7 @@ func openSnapshots(dir string, log hclog.Logger) (*snapshotFiles, error) {
 			err = errors.Join(err, descriptors.RemoveAll(filepath.Join(f.dir, n.Name())))
 		}
 	}
-	newest, older, nerr := newestSnapshot(f.dir)
+	newest, older, nerr := f.newest()
 	f.starting.Store(newest != nil)
 	if newest != nil && newest.state != checksum.Right {
 		if newest.state == checksum.Repaired {
@@ -129,7 +155,7 @@ func parseSnapshotID(id string) (m raft.SnapshotMeta, ok bool) {
 
 // List implements raft.SnapshotStore.
 func (s *snapshotFiles) List() ([]*raft.SnapshotMeta, error) {
-	newest, _, err := newestSnapshot(s.dir)
+	newest, _, err := s.newest()
 	if err != nil || newest == nil {
 		return nil, err
 	}
@@ -184,21 +210,26 @@ func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	}
 	f, err := descriptors.Open(filepath.Join(s.dir, id, snapshotContent))
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, s.noteDamage(id, err)
 	}
 	if !s.starting.Swap(false) {
 		if _, err := io.Copy(io.Discard, readSnapshot(f, meta.CRC)); err != nil {
-			if errors.Is(err, ErrSnapshotChecksum) || errors.Is(err, syscall.EIO) {
-				s.damaged.Store(&id)
-				wakeUp(s.damageFound)
-			}
-			return nil, nil, errors.Join(err, f.Close())
+			return nil, nil, errors.Join(s.noteDamage(id, err), f.Close())
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
 			return nil, nil, errors.Join(err, f.Close())
 		}
 	}
 	return &meta.SnapshotMeta, readSnapshot(f, meta.CRC), nil
+}
+
+// noteDamage starts a repair if an error means that a snapshot's content is damaged. It returns err.
+func (s *snapshotFiles) noteDamage(id string, err error) error {
+	if errors.Is(err, ErrSnapshotChecksum) || unreadable(err) {
+		s.damaged.Store(&id)
+		wakeUp(s.damageFound)
+	}
+	return err
 }
 
 // ErrSnapshotChecksum is returned at the end of a snapshot's file that isn't what
@@ -269,7 +300,7 @@ func (s *snapshotFiles) Create(v raft.SnapshotVersion, index, term uint64, c raf
 
 // deleteOlder deletes all snapshots but the newest.
 func (s *snapshotFiles) deleteOlder() error {
-	_, older, err := newestSnapshot(s.dir)
+	_, older, err := s.newest()
 	for _, id := range older {
 		if err == nil {
 			dir := filepath.Join(s.dir, id)

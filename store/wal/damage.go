@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"hash/crc32"
+	"io"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -37,7 +38,8 @@ func (w *WAL) damageOfLocked(group uint32) *groupDamage {
 
 // noteDamage reports whether the error of a read means damage, and records it if so.
 func (w *WAL) noteDamage(group uint32, index uint64, p entryLocation, err error) bool {
-	if err == nil || !errors.As(err, new(*DamageError)) && !errors.Is(err, unix.EIO) {
+	unreadable := errors.Is(err, unix.EIO) || errors.Is(err, unix.EBADMSG) || errors.Is(err, io.EOF) // The last means truncation.
+	if !unreadable && (err == nil || !errors.As(err, new(*DamageError))) {
 		return false
 	}
 	w.mu.Lock()
