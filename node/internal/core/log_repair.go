@@ -135,6 +135,10 @@ func (r *logRepair) prepare(w *wal.WAL) error {
 			return fmt.Errorf("%s; the replica of shard %d cannot start without the entries after the damage: %w", r.reason, g, err)
 		}
 		switch {
+		case alone && !r.alone && r.id.Mode != "cluster" && r.id.Cluster != "":
+			return fmt.Errorf("%s. Acknowledged writes after that point may be lost. If this node has a replica, keep them by "+
+				"sending REPLICAOF NO ONE FORCE to that replica, and let this node rejoin with an empty data directory. "+
+				`Otherwise, restore a backup, or continue without them by running "quorate log repair --dir %s"`, r.reason, r.dir)
 		case alone && !r.alone:
 			return fmt.Errorf("%s. Acknowledged writes after that point may be lost, and no other node has them: "+
 				`restore a backup, or continue without them by running "quorate log repair --dir %s"`, r.reason, r.dir)

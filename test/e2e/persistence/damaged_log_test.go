@@ -78,6 +78,40 @@ func TestDamagedLogAlone(t *testing.T) {
 	}
 }
 
+// TestDamagedPrimaryOfPair checks that the primary names its replica as the way out. If the operator
+// repairs the log anyway, the replica must not keep the lost writes in place of new ones.
+func TestDamagedPrimaryOfPair(t *testing.T) {
+	t.Parallel()
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 2})
+	primary, replica := c.Addr(0), c.Addr(1)
+	e2e.ReplicaOf(t, replica, primary)
+	sizeIs := func(keys string) func() error {
+		return func() error {
+			if r, err := e2e.Ask(replica, "INFO", "keyspace"); !strings.Contains(string(r.Str), "db0:keys="+keys+",") {
+				return fmt.Errorf("the replica has %q, %v", r.Raw, err)
+			}
+			return nil
+		}
+	}
+	for i := range 100 {
+		e2e.Text(t, primary, "SET", fmt.Sprint("k", i), "v")
+	}
+	e2e.Eventually(t, "the replica has all keys", sizeIs("100"))
+	e2e.Must(t, c.Kill(0))
+	damageLog(t, c, 0, 50)
+	e2e.Must(t, c.Node(0).Start())
+	waitExit(t, c, 0, "a start with a damaged log")
+	if tail := c.Node(0).LogTail(5); !strings.Contains(tail, "REPLICAOF NO ONE FORCE") {
+		t.Errorf("the replica is not mentioned in\n%s", tail)
+	}
+	bin, err := harness.Binary()
+	e2e.Must(t, err)
+	_, err = e2e.RunTool("", bin, "log", "repair", "--dir", c.Node(0).Dir())
+	e2e.Must(t, errors.Join(err, c.Restart(0)))
+	e2e.AwaitText(t, primary, "SET", "new", "v")
+	e2e.Eventually(t, "the replica has the primary's keys", sizeIs(string(e2e.Reply(t, primary, "DBSIZE").Str)))
+}
+
 // TestDamagedLogInCluster checks that a node with a damaged log starts and recovers from the other
 // nodes.
 func TestDamagedLogInCluster(t *testing.T) {
