@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strconv"
@@ -198,11 +199,12 @@ func (rp *Replication) shardReplicas() (at int64, all []transport.Replica) {
 	}
 	found := rp.a.Node.Status.Positions(m, asked)
 	var lags map[string]time.Duration
+	var stored map[string]uint64
 	if g := rp.a.Node.Groups()[group.ID]; g != nil {
-		lags = g.FollowerLags()
+		lags, stored = g.FollowerLags(), g.AdvancingFollowers()
 	}
 	for i, r := range replicas {
-		if offset := found[asked[i+1]]; offset > 0 {
+		if offset := cmp.Or(found[asked[i+1]], stored[r.ID]); offset > 0 {
 			all = append(all, transport.Replica{IP: r.Host, Port: r.Port, Online: true, Offset: int64(offset), Lag: int64(lags[r.ID].Seconds())})
 		}
 	}

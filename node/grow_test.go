@@ -39,12 +39,13 @@ func onNode(n *Node, args ...string) (string, error) {
 }
 
 // startAlone starts nodes in plain mode that know nothing of each other.
-func startAlone(t *testing.T, n int) *cluster {
-	return startClusterWith(t, n, func(_ int, o *Options) {
-		self := o.Self
-		o.Cluster, o.InitialNodes, o.Databases, o.Release = false, nil, 16, "test"
-		o.Meet = func(o *Options) error { o.Self = self; return nil }
-	})
+func startAlone(t *testing.T, n int) *cluster { return startClusterWith(t, n, standalone) }
+
+// standalone adjusts the options of a node for startAlone.
+func standalone(_ int, o *Options) {
+	self := o.Self
+	o.Cluster, o.InitialNodes, o.Databases, o.Release = false, nil, 16, "test"
+	o.Meet = func(o *Options) error { o.Self = self; return nil }
 }
 
 // invite has a node take in another one, which joins.

@@ -111,6 +111,21 @@ func (r *Replica) FollowerLags() map[string]time.Duration {
 	return lags
 }
 
+// recentAdvance is longer than a request of a flow takes on a link of 1 Mbit/s.
+const recentAdvance = 10 * time.Second
+
+// AdvancingFollowers returns the last stored entry of each member that is behind but keeps storing
+// entries, by node ID. On a saturated link, such a member may not answer other requests in time.
+func (r *Replica) AdvancingFollowers() map[string]uint64 {
+	stored := map[string]uint64{}
+	r.eachFlow(func(f *flow) {
+		if has := f.stored.Load(); has > 0 && has < r.lastIndex() && !f.failed.Load() && monotonic.Since(f.advanced.Load()) < recentAdvance {
+			stored[slots.NodeOf(string(f.id))] = has
+		}
+	})
+	return stored
+}
+
 // SlowFollowers returns the members that store this leader's entries more slowly than they are written.
 func (r *Replica) SlowFollowers() (ids []raft.ServerID) {
 	r.eachFlow(func(f *flow) {

@@ -66,6 +66,9 @@ func TestFollowerLagOnSlowLink(t *testing.T) {
 		if time.Sleep(5 * time.Second); lag() < 4*time.Second {
 			t.Errorf("the lag is %v, with %v of entries to go", lag(), 10*time.Second-time.Since(began))
 		}
+		if stored := s.shard.AdvancingFollowers(); len(stored) != 1 || stored[s.nodeAt(s.follower).ID()] == 0 {
+			t.Errorf("the followers that are advancing are %v", stored)
+		}
 		s.wait("the follower has caught up", 7*time.Second, func() bool { return lag() == 0 })
 		if has, want := s.nodeAt(s.follower).Groups()[1].Status().LastIndex, s.shard.Status().LastIndex; has != want {
 			t.Errorf("the lag is zero at entry %d of %d", has, want)

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/forward"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport/peer"
 )
 
@@ -95,8 +96,8 @@ func (r *Replication) IsReplica() bool {
 }
 
 // Cut reports whether this replica has lost its primary, so that clients can get only its local
-// data. It is false for a replica that has just joined and has no data yet. If that replica
-// answered locally, keys that its clients have just read would vanish.
+// data. It is false for a replica that has yet to receive all data. If that replica answered
+// locally, keys that its clients have just read would vanish.
 func (r *Replication) Cut() bool {
 	f := r.forwarder.Group()
 	if f == nil || f.Leader() != nil || !r.IsReplica() {
@@ -106,9 +107,11 @@ func (r *Replication) Cut() bool {
 	if g == nil || time.Since(r.began) <= cutAfter {
 		return false
 	}
-	st := g.Raft()
-	return st.LastIndex > 0 && time.Since(st.LastContact) > cutAfter
+	return time.Since(g.Raft().LastContact) > cutAfter && synced(g)
 }
+
+// synced reports whether a replica has caught up since it was created or has lost data.
+func synced(g *store.Group) bool { return g.Startup.Complete() && !g.Recovering() }
 
 // Primary returns this replica's primary from the slot map, or nil if this node is not a replica.
 // If this node was the last leader, it returns a node without the replica role. It takes no lock.
@@ -202,7 +205,7 @@ func (r *Replication) Upstream() (u core.Upstream, ok bool) {
 		return u, true
 	}
 	u.Heard = g.Raft().LastContact
-	if g.Startup.Absent() {
+	if !synced(g) {
 		u.Up, u.Syncing = false, true
 	}
 	return u, true
@@ -217,9 +220,9 @@ type Replica struct {
 	Lag time.Duration // How long it takes to store an entry.
 }
 
-// Replicas queries the replicas and returns those that respond. It returns nil unless this node
-// leads a plain-mode cluster. In a cluster that was formed by configuration, it leaves out the
-// followers that did not join through REPLICAOF, because they report the role master.
+// Replicas queries the replicas and returns those that respond or keep storing entries. It returns
+// nil unless this node leads a plain-mode cluster. In a cluster that was formed by configuration, it
+// leaves out the followers that did not join through REPLICAOF, because they report the role master.
 func (r *Replication) Replicas() (all []Replica) {
 	f := r.forwarder.Group()
 	if f == nil {
@@ -244,11 +247,14 @@ func (r *Replication) Replicas() (all []Replica) {
 	for _, s := range g.Members() {
 		votes[string(s.ID)] = s.Suffrage == raft.Voter
 	}
-	answers, lags := g.Statuses(), g.FollowerLags()
-	at := g.Status().Applied
+	reached := g.AdvancingFollowers()
+	for id, st := range g.Statuses() {
+		reached[id] = st.Applied
+	}
+	at, lags := g.Status().Applied, g.FollowerLags()
 	for _, id := range m.NodeIDs() {
-		if st, ok := answers[id]; ok && counts(m.Nodes[id]) {
-			all = append(all, Replica{Node: m.Nodes[id], Behind: at - min(at, st.Applied), Votes: votes[id], Lag: lags[id]})
+		if index, ok := reached[id]; ok && counts(m.Nodes[id]) {
+			all = append(all, Replica{Node: m.Nodes[id], Behind: at - min(at, index), Votes: votes[id], Lag: lags[id]})
 		}
 	}
 	return all
