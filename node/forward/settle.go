@@ -106,10 +106,9 @@ func (f *Group) issue(to *slots.Node, number uint64, u *fsm.Unit, request []byte
 		return nil
 	}
 	t := &ticket{BatchTicket: fsm.BatchTicket{Number: number}, replica: g}
+	t.Term = g.Status().Term
 	if p := f.settling.primary.Load(); p != nil && p.node == to.ID {
-		t.Term = p.term
-	} else {
-		t.Term = g.Status().Term
+		t.Term = max(t.Term, p.term) // The node may have been elected again since its report.
 	}
 	t.receipt = g.Receipts.Expect(number, u.Reply.Proto, func() *fsm.Unit {
 		u, err := f.parseUnit(request, func(uint64) *fsm.Watch { return nil }, &fsm.Notification{})

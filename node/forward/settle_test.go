@@ -96,3 +96,18 @@ func TestBarrierSettlesOnlyItsReplica(t *testing.T) {
 		}
 	}
 }
+
+// TestTicketNamesNoEndedTerm covers a primary that has reported its term, and is elected again. An attempt
+// for the old term is canceled after slowAfter, so a distant primary could never correct it.
+func TestTicketNamesNoEndedTerm(t *testing.T) {
+	withPrimary(t, func(t *testing.T, other, n *fakeNode) {
+		f, to, current := n.fw.Group(), n.m.Nodes[other.id], n.g.Status().Term
+		for reported, want := range map[uint64]uint64{current - 1: current, current + 1: current + 1} {
+			f.settling.primary.Store(&primaryTerm{to.ID, reported})
+			attempt := f.issue(to, reported, unit("INCR", "n"), nil)
+			if attempt.close(); attempt.Term != want {
+				t.Errorf("in term %d, after a report of term %d, the ticket names term %d", current, reported, attempt.Term)
+			}
+		}
+	})
+}

@@ -95,7 +95,7 @@ func (w *world) start() error {
 	}
 	for _, m := range w.in(primaryRegion, secondaryRegion, oracleRegion) {
 		if err := await(convergenceBound, func() error { return w.write(m) }); err != nil {
-			return fmt.Errorf("%s: %w", m.name, err)
+			return err
 		}
 	}
 	time.Sleep(10 * time.Second) // Primaries move to their preferred nodes.
@@ -131,7 +131,7 @@ func (w *world) write(m *machine) error {
 			err = w.ask(m, "STRLEN", tag+"probe")
 		}
 		if err != nil {
-			return err
+			return fmt.Errorf("%sprobe at %s: %w", tag, m.name, err)
 		}
 	}
 	return nil
@@ -340,7 +340,7 @@ func (w *world) checkProgress(f Fault) {
 		}
 		if err := await(time.Until(deadline), func() error { return w.write(m) }); err != nil {
 			w.report(&mixed.Finding{Kind: "a healthy majority makes no progress", Subject: f.Kind,
-				Detail: fmt.Sprintf("%s is broken, and at %s: %v", broken.name, m.name, err), Context: broken.role() + repetitions()})
+				Detail: fmt.Sprintf("%s is broken: %v", broken.name, err), Context: broken.role() + repetitions()})
 			return
 		}
 	}
