@@ -47,10 +47,10 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"#SWITCH":  {run: (*allGroups).atAll, held: true},
 
 		// The lock makes all shards apply library changes in the same order.
-		"FUNCTION DELETE":  {run: (*allGroups).firstThenOthers, held: true, repeat: true},
-		"FUNCTION FLUSH":   {run: (*allGroups).firstThenOthers, held: true, repeat: true},
-		"FUNCTION LOAD":    {run: (*allGroups).firstThenOthers, held: true, repeat: true},
-		"FUNCTION RESTORE": {run: (*allGroups).firstThenOthers, held: true, repeat: true},
+		"FUNCTION DELETE":  {run: (*allGroups).changeLibraries, held: true, repeat: true},
+		"FUNCTION FLUSH":   {run: (*allGroups).changeLibraries, held: true, repeat: true},
+		"FUNCTION LOAD":    {run: (*allGroups).changeLibraries, held: true, repeat: true},
+		"FUNCTION RESTORE": {run: (*allGroups).changeLibraries, held: true, repeat: true},
 		"SCRIPT FLUSH":     {run: (*allGroups).flushScripts},
 		"SCRIPT LOAD":      {run: (*allGroups).atAll},
 		"SCRIPT EXISTS":    {run: (*allGroups).scriptExists},
@@ -281,20 +281,6 @@ func (e *allGroups) flushScripts(op *fsm.Op) ([]byte, error) {
 		return nil, err
 	}
 	return parts[0].replies[0], nil
-}
-
-// firstThenOthers runs a command on the first shard and, if it succeeds there, on the others.
-func (e *allGroups) firstThenOthers(op *fsm.Op) ([]byte, error) {
-	groups := e.groups()
-	reply, err := e.do(groups[0], *op)
-	if err != nil || reply[0] == '-' {
-		return reply, err
-	}
-	replies, err := e.each(groups[1:], *op)
-	if err != nil || slices.ContainsFunc(replies, isError) {
-		return nil, store.ErrUncertain // The other shards will copy the libraries; see libraries.go.
-	}
-	return reply, nil
 }
 
 // scriptExists implements SCRIPT EXISTS. A script exists if any shard has it, because the others

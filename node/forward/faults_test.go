@@ -255,7 +255,6 @@ func (r *round) checkPipeline(lines []string) {
 	unordered := strings.NewReplacer("{a}", "", "{b}", "")
 	for i, line := range lines {
 		failed, uncertain := replies[i][0] == '-', strings.Contains(replies[i], store.ErrUncertain.Error())
-		r.brief = r.brief && !(r.blind && uncertain && strings.HasPrefix(line, "FUNCTION"))
 		ok, effects := !r.brief || unordered.Replace(replies[i]) == unordered.Replace(want[i]), map[bool]bool{}
 		for name, list := range lists {
 			at := slices.Index(list, fmt.Sprint(i))

@@ -3,19 +3,23 @@ package forward
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/store"
 )
 
 // All shards of a server have the same function libraries. The authoritative copy is in the first
 // shard, which has a replica on every node. A change is made there and then in the others, while
-// the lock on all keys (hold.go) pauses all shards. It can miss a shard, which may refuse writes or
-// lose its primary, and the node that makes the change may die. So each other primary keeps
-// comparing its libraries with those of its node's replica of the first shard, and copies them if
-// they differ.
+// the lock on all keys (hold.go) pauses all shards. If it misses a shard, which may have lost its
+// primary, the client's node copies the libraries under a new lock before it replies.
+//
+// That can fail too, and the node may die. So each other primary keeps comparing its libraries with
+// those of its node's replica of the first shard, and copies them if they differ.
 //
 // The alternative is to compare after each event that can cause a difference. But the first shard
 // can commit a change whose outcome was unknown at any later time.
@@ -30,6 +34,48 @@ const (
 	libraryInterval = time.Second      // The least time between two comparisons.
 	libraryBackoff  = 15 * time.Second // The pause after an attempt has failed.
 )
+
+// errLibrariesDiffer means that a shard does not have the libraries of the first, or has refused them.
+var errLibrariesDiffer = errors.New("the shards have different function libraries")
+
+// changeLibraries runs a command on the first shard and, if it succeeds there, on the others.
+func (e *allGroups) changeLibraries(op *fsm.Op) ([]byte, error) {
+	groups := e.groups()
+	reply, err := e.do(groups[0], *op)
+	if err != nil || reply[0] == '-' {
+		return reply, err
+	}
+	replies, err := e.each(groups[1:], *op)
+	if err == nil && !slices.ContainsFunc(replies, isError) {
+		return reply, nil
+	}
+	if e.u.Ops[0].Tx == nil { // The rest of a transaction needs the present lock.
+		if e.hold.release(); e.s.spreadLibraries(e.u.Budget) == nil {
+			return reply, nil
+		}
+	}
+	return nil, store.ErrUncertain
+}
+
+// spreadLibraries gives all shards the libraries of the first. It retries while primaries change.
+func (s *Shards) spreadLibraries(budget *retry.Budget) error {
+	budget = budget.OrNew()
+	return dispatch.Loop{Budget: budget, Pause: dispatch.Every(holdRetryInterval), Stop: s.fw.n.Stopping()}.Run(func() dispatch.Verdict {
+		h, err := s.hold(budget)
+		if err != nil {
+			return dispatch.Final(err)
+		}
+		defer h.release()
+		for _, f := range h.groups[1:] {
+			if err := f.matchLibraries(h); lostLock(err) || errors.Is(err, store.ErrUncertain) { // A copy is idempotent.
+				return dispatch.Failed(err)
+			} else if err != nil {
+				return dispatch.Final(err)
+			}
+		}
+		return dispatch.Final(nil)
+	})
+}
 
 // FollowLibraries starts a comparison for the shards that this node leads, unless there was a recent
 // one. The node calls it periodically.
@@ -46,8 +92,8 @@ func (fw *Forwarder) FollowLibraries() {
 		}
 		for _, f := range differing { // A change that was in progress has ended by now.
 			// The local replica of the first shard may be behind, so compare at the primaries
-			// (sameLibraries) before pausing all shards for a copy.
-			if f.lacksLibraries() && !f.sameLibraries(nil) && !f.copyLibraries() {
+			// before pausing all shards for a copy.
+			if f.lacksLibraries() && f.matchLibraries(nil) != nil && !f.copyLibraries() {
 				retry.SleepOrStop(context.Background(), fw.n.Stopping(), libraryBackoff)
 			}
 		}
@@ -61,7 +107,7 @@ func (f *Group) copyLibraries() bool {
 		return false
 	}
 	defer h.release()
-	return f.sameLibraries(h)
+	return f.matchLibraries(h) == nil
 }
 
 // lacksLibraries reports whether this node leads the shard, its libraries differ from those of the
@@ -82,22 +128,26 @@ func (f *Group) lacksLibraries() bool {
 	return own != wanted
 }
 
-// sameLibraries reports whether the shard has the first shard's libraries. If they differ and h is
+// matchLibraries returns nil if the shard has the first shard's libraries. If they differ and h is
 // not nil, it copies them first.
-func (f *Group) sameLibraries(h *hold) bool {
+func (f *Group) matchLibraries(h *hold) error {
 	e := &allGroups{s: f.fw.shards, u: &fsm.Unit{Reply: newReply(3)}, hold: h}
 	dump := fsm.Op{Cmd: functionDump, Args: [][]byte{[]byte("FUNCTION"), []byte("DUMP")}, Slot: -1}
 	both, err := e.each([]*Group{f.fw.first, f}, dump)
-	if err != nil || both[0][0] != '$' || both[1][0] != '$' {
-		return false
-	}
-	if bytes.Equal(both[0], both[1]) {
-		return true
-	}
-	if h == nil {
-		return false
+	switch {
+	case err != nil:
+		return err
+	case both[0][0] != '$' || both[1][0] != '$':
+		return errLibrariesDiffer
+	case bytes.Equal(both[0], both[1]):
+		return nil
+	case h == nil:
+		return errLibrariesDiffer
 	}
 	restore := fsm.Op{Cmd: functionRestore, Args: [][]byte{[]byte("FUNCTION"), []byte("RESTORE"), bulk(both[0]), []byte("FLUSH")}, Slot: -1}
 	reply, err := e.do(f, restore)
-	return err == nil && reply[0] == '+'
+	if err == nil && reply[0] != '+' {
+		return errLibrariesDiffer
+	}
+	return err
 }

@@ -49,6 +49,12 @@ func NewFailovers(seed uint64) *Plan {
 	if last := &p.Faults[len(p.Faults)-1]; p.Orderly && seed%2 == 0 { // A removal is a planned stop too.
 		last.Kind, last.For = "replacement", recovery
 	}
+	if seed%4 == 3 { // The libraries change during each of these faults.
+		for _, f := range slices.Clone(p.Faults) {
+			f.Kind, f.Target, f.Node, f.At, f.For = "new libraries", anyNode, f.Node+1, max(f.At-time.Second/4, 0), time.Second
+			p.Faults = append(p.Faults, f)
+		}
+	}
 	p.Features = p.deployment().Limit(p.Features)
 	return p
 }

@@ -6,10 +6,12 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
 )
 
 // Fault is a failure or an operator's action.
@@ -307,9 +309,16 @@ func (s strike) snapshots() {
 
 // loadLibraries keeps replacing a function library. All shards must end with the same.
 func (s strike) loadLibraries() {
-	for again := true; again; again = retry.Sleep(s, time.Second) {
-		s.operate("FUNCTION", "LOAD", "REPLACE",
+	pause := time.Second
+	if s.w.plan.Certain { // A change must often meet the short failover.
+		pause /= 20
+	}
+	for again := true; again; again = retry.Sleep(s, pause) {
+		err := s.w.ask(s.machine, "FUNCTION", "LOAD", "REPLACE",
 			fmt.Sprintf("#!lua name=changing\nredis.register_function('changing', function() return %d end)", time.Now().UnixMilli()))
+		if s.w.note("FUNCTION LOAD at %s: %v", s.name, err); err != nil && s.w.plan.Certain && strings.Contains(err.Error(), "-UNCERTAIN") {
+			s.w.report(&mixed.Finding{Kind: "unknown outcome", Subject: "FUNCTION LOAD", Detail: err.Error()})
+		}
 	}
 }
 

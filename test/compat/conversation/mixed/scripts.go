@@ -97,12 +97,7 @@ func (s *Server) SetUp(f Features) error {
 
 func (s *Server) runAll(addr string, commands [][]string) error {
 	for _, command := range commands {
-		_, err := s.Ask(addr, 0, command...)
-		// A shard that gets another primary during a migration may miss the library at first.
-		if command[0] == "FUNCTION" && s.Moving && err != nil && strings.Contains(err.Error(), "-UNCERTAIN") {
-			_, err = s.Ask(addr, 0, command...)
-		}
-		if err != nil {
+		if _, err := s.Ask(addr, 0, command...); err != nil {
 			return err
 		}
 	}
