@@ -222,7 +222,9 @@ func (rp *Replication) follow(step fsm.Op) error {
 	var err error
 	if f := rp.a.Node.Forwarder.Group(); f != nil {
 		err = f.Do(u)
-		rp.a.Node.Reads.Refresh() // The client's next command must see the change.
+		// The client's next command must see the change, at any node.
+		rp.a.Node.Reads.Refresh()
+		rp.a.Node.Forwarder.CatchUpOthers(time.Second)
 	} else {
 		err = rp.a.Node.Router.Local(0).Do(u)
 	}

@@ -119,7 +119,7 @@ var _ = map[byte]struct{}{
 	forward.SvcHold: {}, forward.SvcLetGo: {}, forward.SvcShard: {},
 	forward.SvcShardChanged: {},
 	// Package forward.
-	41: {}, 42: {},
+	41: {}, 42: {}, 43: {}, 44: {},
 	// Package delivery.
 	151: {}, 152: {},
 	// Package lending.

@@ -83,6 +83,23 @@ func (s *Servers) Slow() string {
 	return ""
 }
 
+// svcCatchUp returns once the node's replica of the first shard has caught up: nothing -> nothing.
+const svcCatchUp byte = 44
+
+// CatchUpOthers waits until the other nodes have applied all writes to the first shard that were
+// acknowledged before the call. It gives up on a node after limit.
+func (fw *Forwarder) CatchUpOthers(limit time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	var calls sync.WaitGroup
+	for id, to := range fw.n.Map().Nodes {
+		if id != fw.n.ID() && fw.n.Mux().Up(id) {
+			calls.Go(func() { _, _ = fw.n.Mux().Call(ctx, id, to.PeerAddr(), svcCatchUp, nil) }) // Bounded by limit.
+		}
+	}
+	calls.Wait()
+}
+
 func (fw *Forwarder) serveServer(_ context.Context, _ string, req []byte) ([]byte, error) {
 	if fw.opt.OnServer == nil {
 		return nil, errors.New("this node has no server")

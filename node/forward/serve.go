@@ -51,6 +51,7 @@ func (fw *Forwarder) Offer() {
 	mux.Handle(SvcServer, fw.serveServer)
 	mux.Handle(SvcKill, fw.serveKill)
 	mux.Handle(svcLeaving, fw.serveLeaving)
+	mux.Handle(svcCatchUp, func(context.Context, string, []byte) ([]byte, error) { return nil, fw.Await() })
 	mux.HandleInline(SvcChanged, fw.first.serveChanged)
 	mux.Handle(SvcShard, func(ctx context.Context, from string, req []byte) ([]byte, error) {
 		f, svc, rest, err := fw.addressed(req)
