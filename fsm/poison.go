@@ -52,6 +52,9 @@ type DivergedError struct {
 
 // Error implements error.
 func (e *DivergedError) Error() string {
+	if e.There == e.Here { // No digests were compared.
+		return fmt.Sprintf("entry %d: replicas have diverged: the primary has another entry than the one applied here", e.Index)
+	}
 	return fmt.Sprintf("entry %d: replicas have diverged: after entry %d the proposer had %016x, here it is %016x", e.Index, e.After, e.There, e.Here)
 }
 

@@ -33,6 +33,7 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 // errDiscarded means that a replica's files were damaged, and that it starts without them next time.
 var errDiscarded = errors.New("the damaged files will be discarded")
 
+// openGroupOnce is one attempt of openGroup. It returns errDiscarded if another one may succeed.
 func (n *Node) openGroupOnce(group uint32, life int, members []raft.Server) error {
 	// A new replica that a running node receives does not count as the node loading its data.
 	if id := n.core.Identity(); !n.core.IsFirstShard(group) && !id.Groups[group] && !n.Startup.IsLoading(core.StartupLoad) {

@@ -63,7 +63,7 @@ func TestDamagedSnapshotAtStart(t *testing.T) {
 			t.Fatalf("cannot damage the snapshots %q", paths)
 		}
 		c.start(2)
-		time.Sleep(10 * time.Second) // In simulated time.
+		time.Sleep(10 * time.Second) // The files must stay for longer than the node waits between attempts.
 		if _, err := os.Stat(paths[0]); err != nil {
 			t.Errorf("the files were discarded while only one other replica was running: %v", err)
 		}

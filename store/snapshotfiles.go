@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -67,7 +66,7 @@ func (s *snapshotFiles) newest() (newest *snapshotMeta, older []string, err erro
 
 // unreadable reports whether an error means that a file is lost, or that the disk cannot read it.
 func unreadable(err error) bool {
-	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+	return errors.Is(err, os.ErrNotExist) || fsutil.Unreadable(err)
 }
 
 // newestIsDamaged reports whether Open has found the newest snapshot damaged.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/fsutil"
 )
 
 // Every read of an entry verifies a checksum. The index holds it in memory, from when the entry was
@@ -38,7 +38,7 @@ func (w *WAL) damageOfLocked(group uint32) *groupDamage {
 
 // noteDamage reports whether the error of a read means damage, and records it if so.
 func (w *WAL) noteDamage(group uint32, index uint64, p entryLocation, err error) bool {
-	unreadable := errors.Is(err, unix.EIO) || errors.Is(err, unix.EBADMSG) || errors.Is(err, io.EOF) // The last means truncation.
+	unreadable := fsutil.Unreadable(err) || errors.Is(err, io.EOF) // The last means truncation.
 	if !unreadable && (err == nil || !errors.As(err, new(*DamageError))) {
 		return false
 	}
