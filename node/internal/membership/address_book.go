@@ -124,25 +124,28 @@ func (ad *Addresses) heard(id string, self *slots.Node) {
 	}
 }
 
-// isMember reports whether a node is in the slot map or, while the control group has no leader, in
-// that group's Raft configuration. The method members uses the same rule.
+// isMember reports whether a node is in the slot map, or may still appear in it.
 func (ad *Addresses) isMember(id string) bool {
-	if ad.n.Map().Nodes[id] != nil {
-		return true
-	}
-	c := ad.n.Control()
-	if c == nil {
-		return false
-	}
-	leader, _ := c.Leader()
-	return leader == "" && slices.ContainsFunc(c.Members(), func(s raft.Server) bool { return string(s.ID) == id })
+	expected := ad.expectedMembers()
+	return ad.n.Map().Nodes[id] != nil || slices.ContainsFunc(expected, func(s raft.Server) bool { return string(s.ID) == id })
 }
 
-// members returns the recorded addresses of the other cluster members, by node ID. Without a leader
-// of the control group (the Raft group that stores the slot map), the map may be incomplete, so it
-// adds that group's members.
+// expectedMembers returns the members of the control group while the slot map may be incomplete: until
+// that group has a leader and has applied a map. Call it before reading the map.
+func (ad *Addresses) expectedMembers() []raft.Server {
+	c := ad.n.Control()
+	if c == nil {
+		return nil
+	}
+	if leader, _ := c.Leader(); leader != "" && ad.n.Map().Cluster != "" {
+		return nil // The map contains no replaced nodes.
+	}
+	return c.Members()
+}
+
+// members returns the recorded addresses of the other cluster members, by node ID.
 func (ad *Addresses) members() map[string][]string {
-	out := map[string][]string{}
+	out, expected := map[string][]string{}, ad.expectedMembers()
 	add := func(id, addr string) {
 		if id != ad.n.ID() && !slices.Contains(out[id], addr) {
 			out[id] = append(out[id], addr)
@@ -154,14 +157,10 @@ func (ad *Addresses) members() map[string][]string {
 			add(id, name)
 		}
 	}
-	c := ad.n.Control()
-	if c == nil {
+	if expected == nil {
 		return out
 	}
-	if leader, _ := c.Leader(); leader != "" {
-		return out // The map is complete and contains no replaced nodes.
-	}
-	for _, s := range c.Members() {
+	for _, s := range expected {
 		add(string(s.ID), string(s.Address))
 	}
 	for id, name := range ad.book.allNames() {
