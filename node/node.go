@@ -181,7 +181,19 @@ func (n *Node) Log() hclog.Logger { return n.core.Log }
 // openFiles opens the node's files and tracks the initial load.
 func (n *Node) openFiles() {
 	defer n.Startup.EndLoad(core.StartupLoad)
-	if err := n.openAll(); err == nil && n.core.Clustered() {
+	err := n.prepareFiles()
+	if err == nil && n.core.Clustered() {
+		if err = n.openControl(); err == nil {
+			defer n.replicas.OpenAhead()()
+			lifecycle{n}.BeginClustered()
+		}
+	} else if err == nil {
+		err = n.openPlain()
+	}
+	if n.core.Stopping() {
+		err = nil // Shutdown caused the error.
+	}
+	if n.Startup.FinishOpening(err); err == nil && n.core.Clustered() {
 		n.Startup.AwaitReplicas()
 	} else if err == nil && !n.core.Stopping() {
 		n.awaitPlain()
@@ -189,50 +201,37 @@ func (n *Node) openFiles() {
 	}
 }
 
-// openAll opens the files, and publishes and returns the result.
-func (n *Node) openAll() error {
-	err := n.openState()
-	if n.core.Stopping() {
-		err = nil // Shutdown caused the error.
+// prepareFiles opens the log, and checks the data directory.
+func (n *Node) prepareFiles() error {
+	if n.core.Disk == nil {
+		return nil
 	}
-	n.Startup.FinishOpening(err)
-	return err
-}
-
-func (n *Node) openState() error {
-	if n.core.Disk != nil {
-		// Each step may write the identity.
-		for _, step := range []func() error{n.replicas.OpenLog, n.Replication.FinishAlone, n.replicas.CheckFiles} {
-			err := step()
-			for errors.Is(err, unix.ENOSPC) && !n.core.Stopping() {
-				n.replicas.AwaitSpace("this node cannot start: the disk is full", err)
-				err = step()
-			}
-			if err != nil {
-				return err
-			}
+	// Each step may write the identity.
+	for _, step := range []func() error{n.replicas.OpenLog, n.Replication.FinishAlone, n.replicas.CheckFiles} {
+		err := step()
+		for errors.Is(err, unix.ENOSPC) && !n.core.Stopping() {
+			n.replicas.AwaitSpace("this node cannot start: the disk is full", err)
+			err = step()
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if n.core.Clustered() {
-		return n.openCluster()
-	}
-	return n.openPlain()
+	return nil
 }
 
 // Opened waits until the node has opened its files, including the whole snapshot in plain mode, and
 // returns any error. It returns false if ctx ends first.
 func (n *Node) Opened(ctx context.Context) (bool, error) { return n.Startup.AwaitOpened(ctx) }
 
-func (n *Node) openCluster() error {
+// openControl starts the control group's replica, if this node has one.
+func (n *Node) openControl() error {
 	if id := n.core.Identity(); id.Successor != nil {
 		// Exits at the latest when the node stops.
 		n.core.Spawn(func() { n.Replication.RevokeTakeover(*id.Successor) })
 	} else if id.Cluster != "" {
-		if err := n.replicas.OpenControl(); err != nil {
-			return err
-		}
+		return n.replicas.OpenControl()
 	}
-	lifecycle{n}.BeginClustered()
 	return nil
 }
 

@@ -218,7 +218,7 @@ func (d *Disk) watch() {
 		}
 	}()
 	reported := false
-	for n := 0; ; n++ {
+	for n := 1; ; n++ { // The first probe then follows the writes of the start.
 		select {
 		case <-d.stop:
 			return

@@ -137,7 +137,8 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 		s.Master = "" // Clients have written to this data, whatever the configuration says.
 	}
 	p = &Place{Dir: shared, Lock: lock, made: made, note: lockFileInfo{port: s.Port, pid: os.Getpid(), master: s.Master, formerPorts: note.formerPorts}}
-	if err := p.writeLocked(); err != nil {
+	// A restart changes only the process ID, which means nothing after a power failure.
+	if err := p.writeLocked(note.port != s.Port || note.master != s.Master); err != nil {
 		p.Close()
 		return nil, "", err
 	}
@@ -152,7 +153,7 @@ func (p *Place) Follows(master string) error {
 		return nil
 	}
 	p.note.master = master
-	return p.writeLocked()
+	return p.writeLocked(true)
 }
 
 // Leaves records that the server is shutting down, so that a starting server waits for it.
@@ -163,7 +164,7 @@ func (p *Place) Leaves() error {
 		return nil
 	}
 	p.note.stopping = true
-	return p.writeLocked()
+	return p.writeLocked(true)
 }
 
 // Close releases a Place that no node has opened, and removes the directory if it was newly
@@ -179,9 +180,11 @@ func (p *Place) Close() {
 	_ = p.Lock.Close() // The node may have closed it, and no write is pending.
 }
 
-func (p *Place) writeLocked() error {
+// writeLocked rewrites the lock file, and syncs it if durable is set.
+func (p *Place) writeLocked(durable bool) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "port %d\npid %d\n", p.note.port, p.note.pid)
+	// The fixed width keeps the other lines in place, so that an unsynced write cannot cut them off.
+	fmt.Fprintf(&b, "port %d\npid %07d\n", p.note.port, p.note.pid)
 	if p.note.master != "" {
 		fmt.Fprintf(&b, "replicaof %s\n", p.note.master)
 	}
@@ -193,10 +196,14 @@ func (p *Place) writeLocked() error {
 	}
 	// The file holds the lock, so it cannot be replaced by a rename. Write it in one call and then
 	// truncate it. A concurrent reader may see old lines after the new ones, and uses the first.
-	if _, err := p.Lock.WriteAt(b.Bytes(), 0); err != nil {
-		return fmt.Errorf("data directory: %w", err)
+	_, err := p.Lock.WriteAt(b.Bytes(), 0)
+	if err == nil {
+		err = p.Lock.Truncate(int64(b.Len()))
 	}
-	if err := errors.Join(p.Lock.Truncate(int64(b.Len())), p.Lock.Sync()); err != nil {
+	if err == nil && durable {
+		err = p.Lock.Sync()
+	}
+	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	return nil
