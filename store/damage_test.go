@@ -132,7 +132,7 @@ func TestDamagedVote(t *testing.T) {
 		s := &voteStore{StableStore: f.Stable}
 		must(t, s.SetUint64([]byte(keyTerm), 9))
 		must(t, s.SetUint64([]byte(keyVoteTerm), 9))
-		must(t, s.Set([]byte(keyVoteCand), []byte("b")))
+		must(t, errors.Join(s.Set([]byte(keyVoteCand), []byte("b")), s.writeVote()))
 		must(t, do(f))
 		must(t, f.check(hclog.NewNullLogger()))
 		s = &voteStore{StableStore: f.Stable}
@@ -223,7 +223,7 @@ func TestDamagedBolt(t *testing.T) {
 	for term := uint64(1); term < 9; term++ {
 		must(t, s.SetUint64([]byte(keyTerm), term))
 		must(t, s.SetUint64([]byte(keyVoteTerm), term))
-		must(t, s.Set([]byte(keyVoteCand), []byte("b")))
+		must(t, errors.Join(s.Set([]byte(keyVoteCand), []byte("b")), s.writeVote()))
 	}
 	must(t, f.Close())
 	text, err := os.ReadFile(filepath.Join(dir, "raft.db"))
@@ -263,7 +263,7 @@ func TestDamagedBolt(t *testing.T) {
 	t.Logf("seed %d: %d of 60 were refused", seed, refused)
 }
 
-// TestVoteAfterCrash: a replica that restarts knows its vote; after a crash between a new term and the vote in it, it votes for
+// TestVoteAfterCrash: a replica that restarts knows its vote; after a crash before the vote is written, it votes for
 // nobody in that term, and no term goes back.
 func TestVoteAfterCrash(t *testing.T) {
 	f, err := OpenFiles(t.TempDir(), false, hclog.NewNullLogger())
@@ -284,8 +284,11 @@ func TestVoteAfterCrash(t *testing.T) {
 			t.Errorf("in term %d it voted for %q in %d, %v; want %q", term, cand, voted, err, want)
 		}
 	}
+	must(t, s.writeVote())
 	restarted("b")
 	must(t, s.SetUint64([]byte(keyTerm), 6))
+	must(t, s.SetUint64([]byte(keyVoteTerm), 6))
+	must(t, s.Set([]byte(keyVoteCand), []byte("c")))
 	restarted(unknownCandidate)
 	if err := s.SetUint64([]byte(keyTerm), 4); err == nil {
 		t.Error("the term went back")

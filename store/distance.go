@@ -59,7 +59,19 @@ func (r *Replica) distanceTo(id raft.ServerID, addr raft.ServerAddress) time.Dur
 
 // MajorityRoundTrip returns the network round trip to the nearest majority of voters, or zero if it
 // is unknown or this replica is the only voter.
-func (r *Replica) MajorityRoundTrip() time.Duration {
+func (r *Replica) MajorityRoundTrip() time.Duration { return r.majorityRoundTripWithout("") }
+
+// farthestVoter returns the longest distance to a voter.
+func (r *Replica) farthestVoter() (longest time.Duration) {
+	voters, _ := r.voters()
+	for _, s := range voters {
+		longest = max(longest, r.distanceTo(s.ID, s.Address))
+	}
+	return longest
+}
+
+// majorityRoundTripWithout is like MajorityRoundTrip if the given voter has failed.
+func (r *Replica) majorityRoundTripWithout(failed raft.ServerID) time.Duration {
 	t, ok := r.trans.(distantTransport)
 	if !ok {
 		return 0
@@ -67,7 +79,7 @@ func (r *Replica) MajorityRoundTrip() time.Duration {
 	voters, need := r.voters()
 	var trips []time.Duration
 	for _, s := range voters {
-		if trip, known := t.RoundTrip(s.ID, s.Address); known {
+		if trip, known := t.RoundTrip(s.ID, s.Address); known && s.ID != failed {
 			trips = append(trips, trip)
 		}
 	}

@@ -157,6 +157,9 @@ func (d *failureDetector) check(passed, limit time.Duration) {
 		}
 		d.known = leader
 	}
+	if leader == "" {
+		r.timers.allowFor(r.farthestVoter())
+	}
 	// Lag works by sampling. Call it in every role, so that it is up to date even on a follower
 	// that nobody reads from.
 	switch lag := r.Lag(); {

@@ -243,7 +243,7 @@ func TestFilesFail(t *testing.T) {
 		{"vote", 0, 0, 0, 2, "", func(f *Files) error {
 			s := &voteStore{StableStore: f.Stable}
 			return errors.Join(errOf(s.GetUint64([]byte(keyTerm))), s.SetUint64([]byte(keyTerm), 3),
-				s.SetUint64([]byte(keyVoteTerm), 3), s.Set([]byte(keyVoteCand), []byte("b")))
+				s.SetUint64([]byte(keyVoteTerm), 3), s.Set([]byte(keyVoteCand), []byte("b")), s.writeVote())
 		}, "log 0-0, term 3, vote 3 b"},
 	} {
 		failEach(t, c.name, c.want, func(t *testing.T, files *Files, _ *faults) func() error {

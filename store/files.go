@@ -31,6 +31,8 @@ type Files struct {
 
 	// GraphDir is the directory for the graphs of vector indexes. If it is empty, they are not saved.
 	GraphDir string
+
+	writeTime time.Duration // How long it took to open the bolt file, which includes one write.
 }
 
 // OpenFiles opens or creates the files of a replica in dir. sync reports whether
@@ -47,24 +49,31 @@ func OpenFiles(dir string, sync bool, log hclog.Logger) (*Files, error) {
 			return nil, fmt.Errorf("create log in %s: %w", dir, err)
 		}
 	}
+	began := time.Now()
 	bolt, err := openBolt(path, !sync)
+	writeTime := time.Since(began)
 	if errors.Is(err, bbolt.ErrTimeout) {
 		return nil, fmt.Errorf("open log in %s: another process is using it", dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open log in %s: %w", dir, err)
 	}
+	// A term shows that an earlier call has completed, and has synced the directories.
+	_, missing := os.Stat(filepath.Join(dir, snapshotDir))
+	term, _, _ := readTerm(bolt)
 	snaps, err := openSnapshots(dir, log.Named("snapshot"))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open snapshots in %s: %w", dir, err), bolt.Close())
 	}
 	// What was made here is found again after a power failure.
-	if err := errors.Join(fsutil.SyncDir(dir), fsutil.SyncDir(filepath.Dir(filepath.Clean(dir)))); err != nil {
-		return nil, errors.Join(fmt.Errorf("sync replica directory: %w", err), bolt.Close())
+	if term == 0 || missing != nil {
+		if err := errors.Join(fsutil.SyncDir(dir), fsutil.SyncDir(filepath.Dir(filepath.Clean(dir)))); err != nil {
+			return nil, errors.Join(fmt.Errorf("sync replica directory: %w", err), bolt.Close())
+		}
 	}
 	fault.Point("replica: after its files are made")
 	return &Files{Log: bolt, Stable: bolt, Snapshots: snaps, Close: bolt.Close, Temp: func() (*os.File, error) { return nameless(dir) },
-		GraphDir: filepath.Join(dir, graphDir)}, nil
+		GraphDir: filepath.Join(dir, graphDir), writeTime: writeTime}, nil
 }
 
 // createBolt makes an empty bolt file, which has its name only when it is complete: one that a power

@@ -173,7 +173,7 @@ type Group struct {
 
 	wg       sync.WaitGroup
 	stopped  chan struct{}
-	closing  sync.Once
+	closing  simulated.Mutex
 	closeErr error // result of the first Close
 
 	// The parts. newGroup shows what each one depends on.
@@ -283,22 +283,27 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 // Close stops the replica. Batches in flight are answered with ErrUncertain,
 // waiting ones with ErrClosed.
 func (g *Group) Close() error {
-	g.closing.Do(func() {
-		g.queue.close()
-		g.endScripts()
-		close(g.stopped)
-		neighbors.Delete(g.Replica)
-		g.closeErr = g.Replica.Close()
-		g.wg.Wait()
-		g.Eviction.used.Store(0)
-		g.Eviction.report(0)
-		g.sizes.note(0)
-		if d := g.opt.Replica.Disk; d != nil {
-			d.share(&g.sizeEstimate, false)
-		}
-		g.Blocked.waiters.Drop(fsm.Deposed)
-		g.came()
-	})
+	g.closing.Lock()
+	defer g.closing.Unlock()
+	select {
+	case <-g.stopped:
+		return g.closeErr
+	default:
+	}
+	g.queue.close()
+	g.endScripts()
+	close(g.stopped)
+	neighbors.Delete(g.Replica)
+	g.closeErr = g.Replica.Close()
+	g.wg.Wait()
+	g.Eviction.used.Store(0)
+	g.Eviction.report(0)
+	g.sizes.note(0)
+	if d := g.opt.Replica.Disk; d != nil {
+		d.share(&g.sizeEstimate, false)
+	}
+	g.Blocked.waiters.Drop(fsm.Deposed)
+	g.came()
 	return g.closeErr
 }
 

@@ -34,11 +34,16 @@ const fewEntries = 64
 // whether all earlier entries are known to be applied. It stops waiting for the commit after one
 // election timeout.
 func (r *Replica) caughtUpInTerm(ctx context.Context, term uint64) bool {
-	for deadline := time.Now().Add(r.opt.Timeout); r.leads(term) && time.Now().Before(deadline); {
+	for began := time.Now(); r.leads(term) && time.Since(began) < r.opt.Timeout+2*r.distance(); {
 		first := r.begin.first.Load()
 		if first != nil && first.Term == term && r.raft.CommitIndex() >= first.Index && r.logs.await(first.Index, r.stop) {
-			// The state machine may have learned of the commit at this very moment.
-			return r.appliedBefore(first.Index) || retry.SleepOrStop(ctx, r.stop, beginPoll) && r.appliedBefore(first.Index)
+			// The state machine has only just learned of the commit. Give it a fraction of a barrier's time.
+			for until := time.Now().Add(time.Since(began) / 4); !r.appliedBefore(first.Index); {
+				if time.Now().After(until) || !retry.SleepOrStop(ctx, r.stop, beginPoll) {
+					return false
+				}
+			}
+			return true
 		}
 		if !retry.SleepOrStop(ctx, r.stop, beginPoll) {
 			return false

@@ -31,7 +31,7 @@ func (r *Replica) campaignAfterRestart(own ownTransport) {
 	if others, _ := r.voters(); term <= 1 || len(others) == 0 || !r.serves(raft.Server{ID: r.id}) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), r.opt.Timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), r.timers.pace(term))
 	defer cancel()
 	go func() { // ends with ctx
 		select {
@@ -40,20 +40,25 @@ func (r *Replica) campaignAfterRestart(own ownTransport) {
 		case <-ctx.Done():
 		}
 	}()
-	if !r.awaitVoters(ctx, term) {
+	majority, all := r.awaitVoters(ctx, term)
+	if !majority {
 		return
 	}
 	voters, rank := r.successors(ctx, "")
-	if rank == 0 && ctx.Err() == nil && r.leaderless(term) && r.wouldWin(term, voters) && r.leaderless(term) {
+	if rank != 0 || ctx.Err() != nil || !r.leaderless(term) || !r.wouldWin(term, voters, all) {
+		return
+	}
+	// Another candidate's request for a vote may be just behind its answer.
+	if retry.SleepOrStop(context.Background(), r.stop, askAgain) && r.leaderless(term) {
 		r.log.Info("standing for election after a restart")
 		_, _ = own.Own(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}) // fails only when closing
 	}
 }
 
 // awaitVoters waits until a majority of the voters is reachable. If some are still missing, it
-// waits one more pause for them, since one of them may be the preferred leader. It returns false if
+// waits one more pause for them, since one of them may be the preferred leader. It gives up if
 // a leader or a later term appears, or ctx ends.
-func (r *Replica) awaitVoters(ctx context.Context, term uint64) bool {
+func (r *Replica) awaitVoters(ctx context.Context, term uint64) (majority, all bool) {
 	backoff := retry.Backoff{Min: askAgain, Max: longestProbePause}
 	for r.leaderless(term) {
 		others, need := r.voters()
@@ -72,12 +77,12 @@ func (r *Replica) awaitVoters(ctx context.Context, term uint64) bool {
 		}
 		switch {
 		case reached == len(others):
-			return true
+			return true, true
 		case reached >= need:
-			return retry.Sleep(ctx, longestProbePause)
+			return retry.Sleep(ctx, longestProbePause), false
 		case !backoff.Sleep(ctx):
-			return false
+			return false, false
 		}
 	}
-	return false
+	return false, false
 }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -115,6 +116,63 @@ func TestElectionOnSlowDisks(t *testing.T) {
 			for began := time.Now(); !slices.ContainsFunc(replicas, func(r *Replica) bool { return r.Serving() != 0 }); time.Sleep(write) {
 				if time.Since(began) > 100*write {
 					t.Fatalf("with writes of %v, there is no leader in term %d", write, replicas[0].Status().Term)
+				}
+			}
+		})
+	}
+}
+
+// upLink is an owned link to peers that report one entry once they are up.
+type upLink struct {
+	owned
+	isUp func(raft.ServerID) bool
+}
+
+func (l upLink) AskStatus(id raft.ServerID, _ raft.ServerAddress, _ time.Duration, answer func(Status, error)) {
+	if !l.isUp(id) {
+		answer(Status{}, ErrNoQuorum)
+		return
+	}
+	answer(Status{LastIndex: 1}, nil)
+}
+
+// TestLateVoterJoinsElection starts the best candidate while the others are electing another one on slow
+// disks. It must not compete, and the election must wait only for the writes of two terms.
+func TestLateVoterJoinsElection(t *testing.T) {
+	const write = 200 * time.Millisecond
+	for late := write / 4; late < 2*write; late += write / 4 {
+		synctest.Test(t, func(t *testing.T) {
+			outlastCalls(t)
+			links, began := map[string]*raft.InmemTransport{}, time.Now()
+			for _, name := range []string{"a", "b", "c"} {
+				_, links[name] = raft.NewInmemTransportWithTimeout(raft.ServerAddress("host-"+name), time.Minute)
+			}
+			start := func(name string) *Replica {
+				_, self := raft.NewInmemTransportWithTimeout("", time.Minute)
+				self.Connect(links[name].LocalAddr(), links[name])
+				for _, other := range links {
+					links[name].Connect(other.LocalAddr(), other)
+				}
+				isUp := func(id raft.ServerID) bool { return id != "a" || time.Since(began) >= late }
+				return openReplica(t, name, upLink{owned{lonely{links[name]}, self}, isUp}, func(o *ReplicaOptions) {
+					o.Timeout, o.Silence = 300*time.Millisecond, func() time.Duration { return time.Minute }
+					config := raft.DefaultConfig()
+					config.LocalID, config.Logger = raft.ServerID(o.NodeID), hclog.NewNullLogger()
+					must(t, raft.BootstrapCluster(config, o.Files.Log, o.Files.Stable, o.Files.Snapshots, o.Transport, voters("a b c")))
+					must(t, o.Files.Stable.SetUint64([]byte(keyTerm), 7))
+					o.Files.Stable, o.Files.writeTime = slowStable{o.Files.Stable, write}, write
+				})
+			}
+			c, b := start("c"), start("b")
+			time.Sleep(late)
+			a := start("a")
+			if time.Sleep(5*write/2 - late); b.Serving() != 8 {
+				t.Errorf("a starts after %v: b is not elected in time", late)
+			}
+			time.Sleep(time.Minute)
+			for _, r := range []*Replica{a, b, c} {
+				if v, _, err := readVote(r.files.Stable); err != nil || v.term != 8 || !strings.Contains(string(v.cand), "host-b") {
+					t.Errorf("a starts after %v: %s has stored a vote for %q in term %d: %v", late, r.id, v.cand, v.term, err)
 				}
 			}
 		})

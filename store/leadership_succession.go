@@ -55,7 +55,9 @@ func (r *Replica) succeed(ctx context.Context, leader raft.ServerID) {
 	if _, now := r.raft.LeaderWithID(); !ok || now != leader || r.raft.State() != raft.Follower {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.opt.Timeout+6*r.distance())
+	trip := r.majorityRoundTripWithout(leader)
+	r.timers.allowFor(r.farthestVoter())
+	ctx, cancel := context.WithTimeout(ctx, r.opt.Timeout+6*trip)
 	defer cancel()
 	if !r.forgetLeader(own, term) {
 		return
@@ -65,14 +67,14 @@ func (r *Replica) succeed(ctx context.Context, leader raft.ServerID) {
 		return
 	}
 	// Voters campaign in order of rank, one election's time apart, to avoid a split vote.
-	for wait := time.Duration(rank) * (r.opt.Timeout/2 + 2*r.distance()); r.leaderless(term); wait = askAgain {
+	for wait := time.Duration(rank) * (r.opt.Timeout/2 + 2*trip); r.leaderless(term); wait = askAgain {
 		if !retry.SleepOrStop(ctx, r.stop, wait) {
 			return
 		}
 		if r.bound() {
 			continue // The leader may be alive and rely on its read lease.
 		}
-		if r.leaderless(term) && r.wouldWin(term, voters) && r.leaderless(term) {
+		if r.leaderless(term) && r.wouldWin(term, voters, false) && r.leaderless(term) {
 			r.log.Info("standing for election", "after", leader)
 			// TimeoutNow starts an election immediately, as in a leadership transfer.
 			_, _ = own.Own(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
@@ -81,10 +83,11 @@ func (r *Replica) succeed(ctx context.Context, leader raft.ServerID) {
 	}
 }
 
-// leaderless reports whether this replica knows no leader and no term after the given one.
+// leaderless reports whether this replica knows no leader and no term after the given one. That includes
+// a term that it is still writing, since an election after it would depose that term's winner.
 func (r *Replica) leaderless(term uint64) bool {
 	_, leader := r.raft.LeaderWithID()
-	return leader == "" && r.raft.State() == raft.Follower && r.raft.CurrentTerm() == term
+	return leader == "" && r.raft.State() == raft.Follower && r.raft.CurrentTerm() == term && r.stable.next.Load() <= term
 }
 
 // successors returns the other voters except gone, and this replica's rank in the order of
@@ -110,7 +113,7 @@ func (r *Replica) successors(ctx context.Context, gone raft.ServerID) (others []
 	if !votes {
 		return nil, -1
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.opt.Timeout/4+r.distance())
+	ctx, cancel := context.WithTimeout(ctx, r.opt.Timeout/4+2*r.majorityRoundTripWithout(gone))
 	defer cancel()
 	first := make(chan bool, len(others))
 	for _, s := range others {
@@ -139,8 +142,9 @@ func (r *Replica) claim(id raft.ServerID) int {
 	return 1
 }
 
-// wouldWin runs a pre-vote, and reports whether a majority would elect this replica.
-func (r *Replica) wouldWin(term uint64, others []raft.Server) bool {
+// wouldWin runs a pre-vote, and reports whether a majority would elect this replica. awaitAll makes it
+// wait for the other answers too. A voter that is already standing answers only after it has asked for votes.
+func (r *Replica) wouldWin(term uint64, others []raft.Server, awaitAll bool) bool {
 	var last raft.Log
 	index := r.raft.LastIndex()
 	if r.logs.GetLog(index, &last) != nil {
@@ -158,7 +162,7 @@ func (r *Replica) wouldWin(term uint64, others []raft.Server) bool {
 		}()
 	}
 	_, need := r.voters()
-	timeout := time.NewTimer(r.opt.Timeout)
+	timeout := time.NewTimer(r.timers.pace(term))
 	defer timeout.Stop()
 	for range others {
 		select {
@@ -171,9 +175,9 @@ func (r *Replica) wouldWin(term uint64, others []raft.Server) bool {
 		case <-r.stop:
 			return false
 		}
-		if need <= 0 {
+		if need <= 0 && !awaitAll {
 			return true
 		}
 	}
-	return false
+	return need <= 0
 }

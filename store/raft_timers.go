@@ -23,10 +23,13 @@ import (
 // If processors are so busy that votes arrive after the next election has begun, no election
 // succeeds. The timeout therefore doubles with each lost election. It does not grow while a
 // majority is unreachable, because the pre-vote then prevents elections. On a slow disk, it also covers
-// the writes of an election, so that the first one succeeds.
+// the writes of an election, and between distant voters its messages, so that the first one succeeds.
 
-// electionWrites is how many writes an election needs in a row: the candidate's term and vote, and then
-// those of a voter.
+// electionTrips is how many round trips an election needs until the voters know its winner.
+const electionTrips = 3
+
+// electionWrites is how many writes an election needs in a row: the candidate's term and a voter's,
+// each of which may have to wait for another write.
 const electionWrites = 4
 
 // maxDoublings limits the doublings, to 4.8 s with the default timeout.
@@ -43,8 +46,9 @@ type raftTimers struct {
 	commit   time.Duration // delay until members learn the commit index without a new entry
 	calm     calm          // see quiescence.go
 	first    uint64        // the term in which the replica was opened
-	write    *atomic.Int64 // duration of the last write of a term since a leader was known
+	write    *atomic.Int64 // duration of the last write to the bolt file since a leader was known
 
+	far    atomic.Int64  // the time for an election's messages, since a leader was known
 	led    atomic.Uint64 // last term in which a leader was known
 	leader atomic.Bool   // a leader is known
 
@@ -80,6 +84,7 @@ func (t *raftTimers) observe(o *raft.Observation) bool {
 		if t.leader.Store(e.LeaderID != ""); e.LeaderID != "" {
 			t.led.Store(o.Raft.CurrentTerm())
 			t.write.Store(0)
+			t.far.Store(0)
 		}
 		t.follow(e.LeaderID)
 		t.noteLost()
@@ -101,7 +106,19 @@ func (t *raftTimers) noteLost() {
 // pace returns how long an election may take in a term.
 func (t *raftTimers) pace(term uint64) time.Duration {
 	lost := term - min(term, max(t.led.Load(), t.first)+1)
-	return max(t.election, min(electionWrites*time.Duration(t.write.Load()), t.election<<maxDoublings)) << min(lost, maxDoublings)
+	return max(electionTime(t.election, time.Duration(t.write.Load())), time.Duration(t.far.Load())) << min(lost, maxDoublings)
+}
+
+// allowFor extends the pace for voters at the given round trip. It does so in whole timeouts and never
+// shortens it, because each change restarts the timer of a running election.
+func (t *raftTimers) allowFor(trip time.Duration) {
+	needed := min((electionTrips * trip).Truncate(t.election), t.election<<maxDoublings)
+	t.far.Store(max(t.far.Load(), int64(needed)))
+}
+
+// electionTime extends an election timeout for a disk on which a write takes the given time.
+func electionTime(timeout, write time.Duration) time.Duration {
+	return max(timeout, min(electionWrites*write, timeout<<maxDoublings))
 }
 
 // adapt sets the timeouts to the term's pace while no leader is known. The failure detector calls

@@ -107,6 +107,7 @@ type Replica struct {
 	raft   *raft.Raft
 	timers *raftTimers
 	files  *Files
+	stable *voteStore
 	trans  Transport
 	votes  raft.WithPreVote // by which the library asks for votes
 	log    hclog.Logger
@@ -176,7 +177,8 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 
 	c := raft.DefaultConfig()
 	c.LocalID = r.id
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = o.Timeout, o.Timeout, o.Timeout
+	pace := electionTime(o.Timeout, o.Files.writeTime)
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = pace, pace, pace
 	c.CommitTimeout = min(50*time.Millisecond, o.Timeout/4)
 	c.MaxAppendEntries = knob.EntriesPerRequest.Of(c.MaxAppendEntries) // It batches writes; flows have their own limits.
 	c.NotifyCh = r.notify
@@ -199,17 +201,18 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	out := flowTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}
 	r.votes = out
 	r.flows = newFlows(r)
-	votes := &voteStore{StableStore: stable}
+	r.stable = &voteStore{StableStore: stable, unwritten: wakeChannel()}
+	r.stable.took.Store(int64(o.Files.writeTime))
 	r.raftStopped = make(chan struct{})
 	incoming := &receiver{r: r, checked: make(chan raft.RPC), stop: r.raftStopped}
 	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, backlogLog{endTrackingLog{r.logs, r}},
-		boundVotes{recoveringVotes{votes, r}, r}, o.Files.Snapshots,
+		boundVotes{recoveringVotes{r.stable, r}, r}, o.Files.Snapshots,
 		receivingTransport{out, incoming.checked})
 	if err != nil {
 		return nil, fmt.Errorf("start raft of group %d: %w", o.Group, err)
 	}
 	r.raft.RegisterObserver(raft.NewObserver(nil, false, quiet.observe))
-	r.timers = newRaftTimers(r.raft, r.id, o.Timeout, &votes.took, o.OnLeaderKnown)
+	r.timers = newRaftTimers(r.raft, r.id, o.Timeout, &r.stable.took, o.OnLeaderKnown)
 	own, ok := o.Transport.(ownTransport)
 	if ok { // without it the library's own timers decide
 		r.raft.RegisterObserver(raft.NewObserver(nil, false, r.timers.observe))
@@ -220,7 +223,9 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	if t, ok := o.Transport.(balloted); ok {
 		t.SetBallots(Ballots(r.raft))
 	}
-	r.wg.Go(incoming.run) // Close stops it after the library, and waits.
+	// Close stops these two after the library, and waits.
+	r.wg.Go(incoming.run)
+	r.wg.Go(func() { r.stable.writeVotes(r.raftStopped) })
 	// All owned by Replica. They stop when r.stop closes; Close waits.
 	r.wg.Add(1)
 	go r.watchLeadership()

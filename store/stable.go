@@ -1,6 +1,8 @@
 package store
 
 import (
+	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -11,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/store/checksum"
 	"github.com/quorate/quorate/store/fault"
 )
@@ -121,11 +124,11 @@ func (f *Files) checkTerm(lastIndex uint64, snaps []*raft.SnapshotMeta, log hclo
 	return nil
 }
 
-// voteStore is a stable store that writes term and candidate of a vote
-// together: the term waits in memory for its candidate.
+// voteStore is a stable store that writes the term and the candidate of a vote in one record.
 //
-// In the term in which a replica starts it votes for nobody but whom it is known to have voted for. So it doesn't matter
-// if its vote is lost, and an election that it is needed for comes with the next term.
+// In the term in which a replica starts, it votes only for the candidate in that record, or for none.
+// A stored term therefore prevents a second vote, and an election need not wait for the record. That
+// halves its flushes. The record is written afterwards, as the copy that repairs a damaged term.
 type voteStore struct {
 	raft.StableStore
 	mu      sync.Mutex
@@ -134,7 +137,39 @@ type voteStore struct {
 	last    vote
 	pending uint64
 
-	took atomic.Int64 // how long the last write of a term took; see raftTimers.write
+	record    atomic.Value  // The encoding of last, for writeVote, which must not wait for mu.
+	unwritten chan struct{} // Signals that record has changed. It may be nil.
+	next      atomic.Uint64 // The last term whose write has begun.
+	took      atomic.Int64  // how long the last write of a term took; see raftTimers.write
+}
+
+// voteDelay is for how many writes' time a vote waits. On a slow disk, it would otherwise delay the new
+// leader's first entry, and the elections of other shards.
+const voteDelay = 16
+
+// writeVotes writes each new vote, until stop is closed. A failure costs only the copy, and the
+// monitor of the disk reports it.
+func (s *voteStore) writeVotes(stop <-chan struct{}) {
+	for {
+		select {
+		case <-s.unwritten:
+			retry.SleepOrStop(context.Background(), stop, voteDelay*time.Duration(s.took.Load()))
+			_ = s.writeVote()
+		case <-stop:
+			if len(s.unwritten) == 0 {
+				return
+			}
+		}
+	}
+}
+
+func (s *voteStore) writeVote() error {
+	fault.Point("vote: before it is written")
+	if err := s.StableStore.Set([]byte(keyVote), s.record.Load().([]byte)); err != nil {
+		return err
+	}
+	fault.Point("vote: after it is written")
+	return nil
 }
 
 // unknownCandidate is the candidate of a vote that isn't known. No node has this address.
@@ -183,6 +218,7 @@ func (s *voteStore) SetUint64(key []byte, n uint64) error {
 		if n < s.term {
 			return fmt.Errorf("term would go back from %d to %d", s.term, n)
 		}
+		s.next.Store(n)
 		fault.Point("term: before it is written")
 		began := time.Now()
 		if err := writeTerm(s.StableStore, n); err != nil {
@@ -203,13 +239,9 @@ func (s *voteStore) Set(key, value []byte) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	record := append(binary.BigEndian.AppendUint64(nil, s.pending), value...)
-	fault.Point("vote: before it is written")
-	if err := s.StableStore.Set([]byte(keyVote), checksum.Append(keyVote, record)); err != nil {
-		return err
-	}
-	fault.Point("vote: after it is written")
-	s.last = vote{s.pending, record[8:]}
+	s.last = vote{s.pending, bytes.Clone(value)}
+	s.record.Store(checksum.Append(keyVote, append(binary.BigEndian.AppendUint64(nil, s.pending), value...)))
+	wakeUp(s.unwritten)
 	return nil
 }
 

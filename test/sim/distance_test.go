@@ -420,3 +420,34 @@ func TestTransferUnderOverlappingWrites(t *testing.T) {
 		}
 	})
 }
+
+// TestFailoverBetweenContinents uses round trips that exceed the election timeout. One election must
+// suffice, also if the lost primary was the only near node.
+func TestFailoverBetweenContinents(t *testing.T) {
+	const trip = 400 * time.Millisecond
+	for _, nearPair := range []bool{false, true} {
+		atDistance(t, 3, func(t *testing.T, s *distantServer) {
+			for i, from := range s.members {
+				for j, to := range s.members {
+					if i != j && !(nearPair && i+j == s.leader+s.follower) {
+						s.net.SetDelay(from.name, to.name, trip/2, 0)
+					}
+				}
+			}
+			time.Sleep(time.Minute) // The nodes measure the new distance.
+			term, gone := s.shard.Serving(), s.nodeAt(s.leader).ID()
+			s.net.Isolate(s.members[s.leader].name) // While it closes, a crashed node would still answer.
+			s.crash(s.leader)
+			time.Sleep(trip)
+			began := time.Now()
+			for _, i := range []int{s.follower, (s.leader + 2) % 3} {
+				go s.nodeAt(i).Groups()[1].Succeed(t.Context(), gone) // It ends with the election.
+			}
+			s.wait("a successor serves", time.Minute, func() bool { return s.ledBy() >= 0 })
+			took, terms := time.Since(began), s.nodeAt(s.ledBy()).Groups()[1].Serving()-term
+			if took > 7*trip || terms != 1 {
+				t.Errorf("with a near pair %t, the failover takes %v and %d terms", nearPair, took, terms)
+			}
+		})
+	}
+}
