@@ -236,3 +236,27 @@ func TestLeaderOfTwoDoesNotRemoveItself(t *testing.T) {
 		t.Errorf("the removal returns %v, and leaves %v", err, leader.Members())
 	}
 }
+
+// closeSignal is an empty file that reports when it is closed.
+type closeSignal chan struct{}
+
+func (closeSignal) Read([]byte) (int, error) { return 0, io.EOF }
+func (c closeSignal) Close() error           { close(c); return nil }
+
+// TestSnapshotForAbsentFollowerIsClosed checks that a dead follower does not pin a snapshot's disk space.
+func TestSnapshotForAbsentFollowerIsClosed(t *testing.T) {
+	all := openReplicas(t, 3, slowFSM{})
+	leader, file, result := all[0], make(closeSignal), make(chan error, 1)
+	go func() { // It ends with the leader. Its transport reports every follower as unreachable.
+		request := &raft.InstallSnapshotRequest{Term: leader.Serving()}
+		result <- flowTransport{Transport: leader.trans, r: leader}.InstallSnapshot(all[1].id, "gone", request, &raft.InstallSnapshotResponse{}, file)
+	}()
+	select {
+	case <-file:
+	case <-time.After(10 * time.Second):
+		t.Error("the file stays open")
+	}
+	if must(t, leader.Close()); <-result != errSnapshotClosed {
+		t.Error("the library is not told to open the snapshot again")
+	}
+}
