@@ -37,6 +37,13 @@ const syncedName = "synced"
 // idleTime is how long nothing must have been written for an end marker.
 const idleTime = 100 * time.Millisecond
 
+// idleWrites and longestIdle extend idleTime on a slow disk. The pauses of an election last several
+// writes there, and a marker in each would delay the next step.
+const (
+	idleWrites  = 8
+	longestIdle = time.Second
+)
+
 // syncedMark is the file "synced": the number of a batch and 16 bits of a checksum in one word, which the
 // processor writes at once. The zero value is one without a file. Safe for concurrent use.
 type syncedMark struct {
@@ -124,7 +131,8 @@ func (w *WAL) markEndWhenIdle() {
 		case <-w.written:
 		}
 		for idle := false; !idle; {
-			if !retry.SleepOrStop(context.Background(), w.stop, w.opt.idle) {
+			pause := max(w.opt.idle, min(idleWrites*time.Duration(w.writeTime.Load()), longestIdle))
+			if !retry.SleepOrStop(context.Background(), w.stop, pause) {
 				return
 			}
 			select {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -276,4 +277,59 @@ func TestOlderMark(t *testing.T) {
 	x.d.dir[syncedName] = newer
 	store(1, 1)
 	store(2, 2)
+}
+
+// slowFlushes is a disk whose flushes take the given time.
+type slowFlushes struct {
+	*disk
+	flush time.Duration
+}
+
+// slowlyFlushed is a file of slowFlushes.
+type slowlyFlushed struct {
+	file
+	flush time.Duration
+}
+
+func (s slowFlushes) create(path string, size int64, direct bool) (file, error) {
+	f, err := s.disk.create(path, size, direct)
+	return slowlyFlushed{f, s.flush}, err
+}
+
+func (s slowFlushes) open(path string) (file, error) {
+	f, err := s.disk.open(path)
+	return slowlyFlushed{f, s.flush}, err
+}
+
+func (f slowlyFlushed) Datasync() error {
+	time.Sleep(f.flush)
+	return f.file.Datasync()
+}
+
+// TestEndMarkerWaitsOnSlowDisk checks, in simulated time, when the end marker follows a batch.
+func TestEndMarkerWaitsOnSlowDisk(t *testing.T) {
+	for flush, pause := range map[time.Duration]time.Duration{
+		time.Millisecond: idleTime, 100 * time.Millisecond: 800 * time.Millisecond, time.Second: longestIdle,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w, err := Open("dir", Options{SegmentBytes: crashSegment, fs: slowFlushes{newDisk(false), flush}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer w.Close()
+			time.Sleep(time.Minute) // The log is idle after its start.
+			if err := w.Group(1).StoreLog(entry(1, 1, 10)); err != nil {
+				t.Fatal(err)
+			}
+			marked := func(after time.Duration) bool {
+				time.Sleep(after)
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				return !w.lacksEndLocked()
+			}
+			if marked(pause+flush-time.Millisecond) || !marked(2*time.Millisecond) {
+				t.Errorf("with %v per flush, the marker was not begun after %v", flush, pause)
+			}
+		})
+	}
 }

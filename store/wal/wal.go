@@ -70,8 +70,9 @@ type WAL struct {
 	made     int         // files that were spares, for their names
 	idle     sync.Cond
 
-	synced  syncedMark
-	written chan struct{} // of one: something was written or synced
+	synced    syncedMark
+	written   chan struct{} // of one: something was written or synced
+	writeTime atomic.Int64  // How long the last batch took to write.
 
 	releasing sync.Mutex // one at a time deletes segments; taken before mu
 	stop      chan struct{}
@@ -344,7 +345,9 @@ func (w *WAL) commitLocked(b *batch) {
 		seal(b.buf, seg.salt, w.seq, w.durable)
 		clean := w.durable+1 == w.seq
 		w.mu.Unlock()
+		began := time.Now()
 		durable, err = w.put(seg, off, b.buf, clean)
+		w.writeTime.Store(int64(time.Since(began)))
 		if durable && err == nil {
 			w.synced.raise(full)
 		}
