@@ -141,6 +141,7 @@ type voteStore struct {
 	unwritten chan struct{} // Signals that record has changed. It may be nil.
 	next      atomic.Uint64 // The last term whose write has begun.
 	took      atomic.Int64  // how long the last write of a term took; see raftTimers.write
+	delay     atomic.Int64  // How long a vote waits. Unlike took, it is not reset when a leader is known.
 }
 
 // voteDelay is for how many writes' time a vote waits. On a slow disk, it would otherwise delay the new
@@ -153,7 +154,7 @@ func (s *voteStore) writeVotes(stop <-chan struct{}) {
 	for {
 		select {
 		case <-s.unwritten:
-			retry.SleepOrStop(context.Background(), stop, voteDelay*time.Duration(s.took.Load()))
+			retry.SleepOrStop(context.Background(), stop, time.Duration(s.delay.Load()))
 			_ = s.writeVote()
 		case <-stop:
 			if len(s.unwritten) == 0 {
@@ -224,7 +225,9 @@ func (s *voteStore) SetUint64(key []byte, n uint64) error {
 		if err := writeTerm(s.StableStore, n); err != nil {
 			return err
 		}
-		s.took.Store(int64(time.Since(began)))
+		took := int64(time.Since(began))
+		s.took.Store(took)
+		s.delay.Store(voteDelay * took)
 		fault.Point("term: after it is written")
 		s.term = n
 		return nil
