@@ -307,7 +307,7 @@ func (c content) compare(h *history, from uint64) error {
 	return nil
 }
 
-// whole waits until the archive has everything.
+// whole waits until the archive has everything. A leader of an earlier term may still be running.
 func whole(t *testing.T, n *node) {
 	t.Helper()
 	await(t, "everything is in the archive", func() bool {
@@ -315,7 +315,7 @@ func whole(t *testing.T, n *node) {
 		n.current.mu.Lock()
 		defer n.current.mu.Unlock()
 		g := n.current.groups[3]
-		if g == nil || g.leader == nil || f.Behind > 0 || f.Err != "" {
+		if g == nil || g.leader == nil || g.leader.term != g.leader.g.Serving() || f.Behind > 0 || f.Err != "" {
 			return false
 		}
 		b := &g.leader.bases
