@@ -40,6 +40,9 @@ func flushWithRefusingShard(t *testing.T, level rules.Level, wantError, wantSize
 		defer c.close()
 		c.wait("all slots served", time.Minute, c.served)
 		c.divided(2)
+		load := operation("FUNCTION LOAD library")
+		load.Args[2] = []byte("#!lua name=only\nredis.register_function('f', function() return 1 end)")
+		c.wait("a library", time.Minute, func() bool { return strings.Contains(c.reply(1, load), "only") })
 		for _, command := range []string{"FLUSHDB", "FLUSHALL; GET a"} {
 			refusing.Store(false)
 			c.wait("two keys", time.Minute, func() bool { return c.reply(0, operation("MSET a 1 b 1")) == written })
@@ -60,15 +63,14 @@ func flushWithRefusingShard(t *testing.T, level rules.Level, wantError, wantSize
 		if got := c.reply(1, operation("FUNCTION FLUSH")); !strings.Contains(got, store.ErrUncertain.Error()) {
 			t.Errorf("FUNCTION FLUSH replies %q", got)
 		}
-		load := operation("FUNCTION LOAD library")
-		load.Args[2] = []byte("#!lua name=late\nredis.register_function('f', function() return 1 end)")
+		load.Args[2] = []byte("#!lua name=late\nredis.register_function('g', function() return 1 end)")
 		if got := c.reply(1, load); !strings.Contains(got, store.ErrUncertain.Error()) {
 			t.Errorf("FUNCTION LOAD replies %q", got)
 		}
 		time.Sleep(5 * time.Minute) // Virtual time.
 		refusing.Store(false)
 		c.wait("the library in both shards", time.Minute, func() bool {
-			return c.reply(0, operation("FCALL f 1 a"))+c.reply(0, operation("FCALL f 1 b")) == ":1\r\n:1\r\n"
+			return c.reply(0, operation("FCALL g 1 a"))+c.reply(0, operation("FCALL g 1 b")) == ":1\r\n:1\r\n"
 		})
 	})
 }
