@@ -259,12 +259,38 @@ func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules
 	if w.found {
 		return nil, nil, nil
 	}
-	b = &Blocked{Op: Op{Cmd: o.Cmd, Args: w.Args(), DB: o.DB, Slot: o.Slot, Across: slices.Clone(o.Across), NoTouch: o.NoTouch, RunAs: o.RunAs}, Timeout: w.wait.Timeout, wait: w.wait}
+	return blockedOf(o, w), nil, nil
+}
+
+// WaitOfWrite returns what a blocking write would wait for, which its arguments alone determine. It
+// returns nil for other commands, and for invalid arguments.
+func (p *ScratchPool) WaitOfWrite(o *Op, level rules.Level, now int64) *Blocked {
+	if !o.Writes() || o.Cmd.Wait == nil {
+		return nil
+	}
+	s := p.take()
+	defer p.give(s)
+	s.level, s.runs = level, level
+	c := s.probe(o.DB, o.Args, now)
+	wait, ok := o.Cmd.Wait(&c.ReadCall)
+	if !ok {
+		return nil
+	}
+	w := &Waiter{}
+	s.Waiting.waiters.add(w, c, o.Cmd, &wait)
+	return blockedOf(o, w)
+}
+
+// blockedOf describes a waiter in a scratch machine, and withdraws it.
+func blockedOf(o *Op, w *Waiter) *Blocked {
+	b := &Blocked{Timeout: w.wait.Timeout, wait: w.wait, Op: Op{
+		Cmd: o.Cmd, Args: w.Args(), DB: o.DB, Slot: o.Slot, Across: slices.Clone(o.Across), NoTouch: o.NoTouch, RunAs: o.RunAs,
+	}}
 	for _, k := range w.keys {
 		b.Keys = append(b.Keys, []byte(k.key))
 	}
 	w.Withdraw()
-	return b, nil, nil
+	return b
 }
 
 // beyond reports whether a script in a cross-shard read must end, because its next command may use

@@ -52,6 +52,24 @@ func (b *Blocked) At(key string) Op {
 	return op
 }
 
+// Poppable returns the keys that exist in values, in the command's order, if it pops from one of
+// several lists or sorted sets. b may be nil.
+func (b *Blocked) Poppable(values []HeldKey) (keys []string) {
+	if b == nil || b.wait.Only == nil || b.wait.Kind == keyspace.KindStream {
+		return nil
+	}
+	exists := map[string]bool{}
+	for i := range values {
+		exists[string(values[i].Key)] = values[i].Value != nil
+	}
+	for _, key := range b.Keys {
+		if exists[string(key)] {
+			keys = append(keys, string(key))
+		}
+	}
+	return keys
+}
+
 // LineUp adds a watch that has a Place to the queues of its keys. From then on, changes to these
 // keys do not invalidate the watch. Its Touched function is also called if the command would fail.
 func (wt *WaitingClients) LineUp(w *Watch) {

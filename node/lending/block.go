@@ -47,28 +47,59 @@ type blocked struct {
 const blockedRecheck = 10 * time.Second
 
 // block runs a blocking command if it can be served now, and otherwise starts its wait.
+//
+// Neither its timeout nor a shutdown can end a command before it waits, so a write does not try again
+// if another client was faster.
 func (l *Coordinator) block(s *operation) error {
-	u := s.Unit
+	u, arrived := s.Unit, time.Now()
 	w, to := u.Waiter, u.Reply
 	defer func() { u.Waiter, u.Reply = w, to }()
 	for {
-		what, err := l.wouldWait(s)
+		what, poppable, err := l.wouldWait(s)
 		if err != nil {
 			return err
 		}
+		if what == nil {
+			if served, err := l.serveNow(s, to); served || err != nil {
+				return err
+			}
+			what = l.waitOfWrite(s)
+		}
+		for _, key := range poppable {
+			if served, err := l.popNow(u, what.At(key), to); served || err != nil {
+				return err
+			}
+		}
 		if what != nil {
-			l.beginWait(u, w, what)
-			return nil
-		}
-		u.Waiter, u.Reply = nil, to.Derive() // The reply is needed even if the client discards it.
-		if err := l.run(s); err != nil {
-			return err
-		}
-		if !isNull(u.Reply.Buf) { // A null reply means that another client was faster.
-			to.Append(u.Reply)
+			l.beginWait(u, w, what, arrived)
 			return nil
 		}
 	}
+}
+
+// serveNow runs a blocking command without blocking, and appends its reply unless it finds nothing.
+func (l *Coordinator) serveNow(s *operation, to *resp.Writer) (served bool, err error) {
+	s.Waiter, s.Reply = nil, to.Derive() // The reply is needed even if the client discards it.
+	if err := l.run(s); err != nil || isNull(s.Reply.Buf) {
+		return false, err
+	}
+	to.Append(s.Reply)
+	return true, nil
+}
+
+// popNow is like serveNow for one, which is the command of u with only one of its keys.
+//
+// A transaction on all keys would be atomic. But consumers that find the keys locked would then lock
+// them too, and between distant nodes they would keep each other and the producers waiting.
+func (l *Coordinator) popNow(u *fsm.Unit, one fsm.Op, to *resp.Writer) (served bool, err error) {
+	op := &u.Ops[0]
+	defer func(all fsm.Op) { op.Args, op.Sent, op.Across, op.Slot = all.Args, all.Sent, all.Across, all.Slot }(*op)
+	op.Args, op.Sent, op.Across, op.Slot = one.Args, nil, one.Across, one.Slot
+	return l.serveNow(&operation{Unit: u}, to)
+}
+
+func (l *Coordinator) waitOfWrite(s *operation) *fsm.Blocked {
+	return l.scratchPool.WaitOfWrite(&s.Ops[0], l.n.Map().Level, time.Now().UnixMilli())
 }
 
 // isNull reports whether a blocking command has found nothing.
@@ -83,14 +114,15 @@ func isNull(reply []byte) bool {
 // maxBlockedLooks is how often a blocking command may find its keys locked before it queues for them.
 const maxBlockedLooks = 20
 
-// wouldWait returns what a command must wait for, or nil if it should run now. XREAD resolves "$"
-// here, so the keys are read at a single instant if possible.
-func (l *Coordinator) wouldWait(s *operation) (what *fsm.Blocked, err error) {
+// wouldWait returns what a command must wait for, or nil if it should run now on all its keys. A pop
+// should first try the poppable keys. XREAD resolves "$" here, so the keys are read at a single instant
+// if possible.
+func (l *Coordinator) wouldWait(s *operation) (what *fsm.Blocked, poppable []string, err error) {
 	failed := 0
 	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
+		what, poppable = nil, nil
 		if failed++; failed > maxBlockedLooks {
-			what = nil // Run it as a transaction, which queues for the locks.
-			return 0, nil
+			return 0, nil // Run it as a transaction, which queues for the locks.
 		}
 		parts, err := l.partsOf(s)
 		if err != nil || len(parts) == 0 {
@@ -105,18 +137,24 @@ func (l *Coordinator) wouldWait(s *operation) (what *fsm.Blocked, err error) {
 		if !ok {
 			return 0, errLocked
 		}
-		if what, _, err = l.scratchPool.Wait(&s.Ops[0], nil, valuesOf(looks), l.n.Map().Level, time.Now().UnixMilli()); err != nil || what == nil {
+		values := valuesOf(looks)
+		if what, _, err = l.scratchPool.Wait(&s.Ops[0], nil, values, l.n.Map().Level, time.Now().UnixMilli()); err == nil && what == nil {
+			if pop := l.waitOfWrite(s); pop.Poppable(values) != nil {
+				what, poppable = pop, pop.Poppable(values)
+			}
+		}
+		if what == nil {
 			l.unwatch(looks) // The command will read the keys again when it runs.
 			return 0, err
 		}
 		same, err := l.unchanged(looks)
 		// Accept changed keys after maxLooks attempts, because a busy stream is never unchanged.
-		if err == nil && !same && failed < maxLooks {
+		if err == nil && !same && failed < maxLooks && poppable == nil {
 			err = errRetry
 		}
 		return 0, err
 	})
-	return what, err
+	return what, poppable, err
 }
 
 // offer sends v unless the channel is full. Its callers may hold a lock.
@@ -127,7 +165,7 @@ func offer[T any](c chan<- T, v T) {
 	}
 }
 
-func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
+func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked, arrived time.Time) {
 	b := &blocked{l: l, waiter: w, what: what, reply: u.Reply.Derive(), client: u.Client,
 		wake: make(chan struct{}, 1), turn: make(chan string, 1), endRequest: make(chan fsm.End, 1)}
 	what.Op.Before = w.Before
@@ -140,7 +178,8 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
 		b.enterLegacy()
 	}
 	w.SetArgs(what.Op.Args)
-	w.Elsewhere(int(hashslot.Of(what.Keys[0])), what.Timeout, func(e fsm.End) { offer(b.endRequest, e) })
+	left := max(what.Timeout-time.Since(arrived).Milliseconds(), min(what.Timeout, 1)) // 0 means no limit.
+	w.Elsewhere(int(hashslot.Of(what.Keys[0])), left, func(e fsm.End) { offer(b.endRequest, e) })
 	// Owned by Node. It stops when the command was served, its session ends the wait, or n.Stopping() closes; Close waits.
 	if !l.n.Spawn(b.run) {
 		b.leave()
@@ -214,7 +253,7 @@ func (b *blocked) round() (op fsm.Op, e fsm.End, err error) {
 		// The command fails with its first error in the order of its keys, which no shard knows.
 		b.woken = false
 		all := &fsm.Unit{Ops: []fsm.Op{b.what.Op}}
-		if what, err := b.l.wouldWait(&operation{Unit: all}); what == nil || err != nil {
+		if what, poppable, err := b.l.wouldWait(&operation{Unit: all}); what == nil || poppable != nil || err != nil {
 			return b.what.Op, e, err
 		}
 	}

@@ -79,10 +79,17 @@ func TestBlockedEnds(t *testing.T) {
 		}
 		run(l, "RPUSH b there")
 		check(await(l, "BLPOP a b c 0"), "*2 $1 b $5 there<nil>")
+		run(l, "RPUSH a 1")
+		run(l, "RPUSH c 3")
+		run(l, "SET b text")
+		check(await(l, "BLPOP c b a 0"), "*2 $1 c $1 3<nil>")
+		check(await(l, "BLPOP c b a 0"), "-WRONGTYPE Operation against a key holding the wrong kind of value<nil>")
+		check(await(l, "BLMPOP 0 3 c a b LEFT"), "*2 $1 a *1 $1 1<nil>")
+		run(l, "DEL b")
 		check(await(l, "BLPOP a b c x"), "-ERR timeout is not a float or out of range<nil>")
 
 		first, second, third := waits("BLPOP a b c 5"), waits("BRPOP a b c 0"), waits("BLPOP a b c 0")
-		if first.Timeout() != 5000 || !first.IsElsewhere() {
+		if left := first.Timeout(); left < 4990 || left >= 5000 || !first.IsElsewhere() { // It counts from the arrival.
 			t.Errorf("it waits for %d ms", first.Timeout())
 		}
 		first.End(fsm.TimedOut)
