@@ -96,7 +96,7 @@ func (n *Node) beginnings(m *slots.Map) map[uint32]bool {
 	if !slices.ContainsFunc(m.GroupIDs(), func(group uint32) bool { return !id.Groups[group] && n.replicas.ShouldHave(&id, m, group) }) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), n.core.Allowing(time.Second))
 	defer cancel()
 	version, ok := n.core.NewestVersion(ctx)
 	if !ok || !core.Poll(ctx, func() bool { return n.Map().Version >= version }) {
@@ -206,7 +206,7 @@ func (n *Node) leadControl(ctx context.Context, m *slots.Map, w *placement.Failu
 // leadNothing transfers any leadership that this node gains while it shuts down, which can take as
 // long as writing its RDB file.
 func (n *Node) leadNothing(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, n.core.Allowing(time.Second))
 	defer cancel()
 	var led []*store.Replica
 	for _, g := range n.Groups() {

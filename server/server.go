@@ -311,9 +311,8 @@ func (s *server) run(ctx context.Context) error {
 
 // Shutdown has separate limits, so that a slow handover leaves clients time to finish commands.
 const (
-	handOverTimeout = 5 * time.Second
-	drainTimeout    = retry.ShutdownTime
-	replyTimeout    = time.Second // After drainTimeout, for the errors of commands that have timed out.
+	drainTimeout = retry.ShutdownTime
+	replyTimeout = time.Second // After drainTimeout, for the errors of commands that have timed out.
 )
 
 // close shuts the server down in this order:
@@ -376,7 +375,7 @@ func (s *server) close() error {
 // handOver moves clients and primaries to other nodes, if there are any.
 func (s *server) handOver() {
 	clients, n := s.clients, s.node
-	leave, cancel := context.WithTimeout(context.Background(), handOverTimeout)
+	leave, cancel := context.WithTimeout(context.Background(), n.Leadership.HandOverTime())
 	defer cancel()
 	if to, ok := n.Leadership.Elsewhere(); ok && s.cfg.Current().SendMoving {
 		moving, cancel := context.WithTimeout(leave, time.Second)

@@ -142,6 +142,7 @@ func (r *Replica) Transfer(ctx context.Context, id, addr string) error {
 		defer func() { done(!r.Leading()) }()
 	}
 	defer r.giveUpLease()()
+	r.timers.allowTransfer(r.distanceTo(raft.ServerID(id), raft.ServerAddress(addr)))
 	err := r.within(ctx, func() error {
 		return r.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(addr)).Error()
 	})

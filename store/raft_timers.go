@@ -116,6 +116,16 @@ func (t *raftTimers) allowFor(trip time.Duration) {
 	t.far.Store(max(t.far.Load(), int64(needed)))
 }
 
+// allowTransfer sets the time limit of a leadership transfer to a replica at the given round trip. The
+// entries in flight must reach it first. A leader's library uses the election timeout for nothing else.
+func (t *raftTimers) allowTransfer(trip time.Duration) {
+	t.change(func(c *raft.Config) {
+		if t.known == t.self {
+			c.ElectionTimeout = t.election + electionTrips*trip
+		}
+	})
+}
+
 // electionTime extends an election timeout for a disk on which a write takes the given time.
 func electionTime(timeout, write time.Duration) time.Duration {
 	return max(timeout, min(electionWrites*write, timeout<<maxDoublings))

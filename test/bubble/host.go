@@ -20,13 +20,16 @@ const (
 const Loopback = "127.0.0.1"
 
 // Host is a simulated.Host whose disk is healthy, and which ignores what a server reports.
-type Host struct{ *simnet.Host }
+type Host struct {
+	*simnet.Host
+	Net *simnet.Net
+}
 
 // NewHost returns the only host of a new network. Its servers differ by port, as real ones do.
 func NewHost(t *testing.T) Host {
 	network := simnet.New(seeds.New(t))
 	network.SetDelay(Loopback, Loopback, linkDelay, linkDelay/2)
-	return Host{network.Host(Loopback)}
+	return Host{network.Host(Loopback), network}
 }
 
 // AccessDisk implements simulated.Host.

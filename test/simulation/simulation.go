@@ -24,6 +24,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/internal/simulated"
@@ -36,6 +37,9 @@ import (
 // host is where the test and its servers are, or nil if they are real.
 var host *simnet.Host
 
+// network is the network of host.
+var network *simnet.Net
+
 // Run runs test in simulated time, under the rules of [bubble.Run]. In a build without the tag
 // hooks, it runs test on real processes.
 func Run(t *testing.T, test func(t *testing.T)) {
@@ -45,13 +49,23 @@ func Run(t *testing.T, test func(t *testing.T)) {
 		return
 	}
 	bubble.Run(t, func(t *testing.T) {
-		host = bubble.NewHost(t).Host
+		only := bubble.NewHost(t)
+		host, network = only.Host, only.Net
 		w := &world{dir: t.TempDir(), turn: make(chan struct{}, 1)}
 		t.Cleanup(w.servers.Wait) // Killed servers still use their directories.
 		simulated.Route(host)
 		harness.Simulate(w.launch)
 		test(t)
 	})
+}
+
+// SetRoundTrip sets the round trip of all connections, also those of clients, and waits until the
+// servers have measured it. It has no effect on real processes.
+func SetRoundTrip(trip time.Duration) {
+	if network != nil {
+		network.SetDelay(bubble.Loopback, bubble.Loopback, trip/2, 0)
+		time.Sleep(time.Minute)
+	}
 }
 
 // Listen listens on a free port of the loopback interface, which is the simulated one inside Run.

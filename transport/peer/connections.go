@@ -18,13 +18,8 @@ type Connection struct {
 // Established returns the connections with other nodes, sorted by node ID. For each node, outgoing
 // connections come first.
 func (m *Mux) Established() []Connection {
+	out := m.outgoingConnections()
 	m.mu.Lock()
-	out := make([]*outgoing, 0, len(m.links))
-	for _, l := range m.links {
-		if c := l.conn.Load(); c != nil {
-			out = append(out, c)
-		}
-	}
 	in := make([]*incoming, 0, len(m.incoming))
 	for c := range m.incoming {
 		in = append(in, c)

@@ -142,11 +142,13 @@ func (l *link) dial() (*attempt, error) {
 }
 
 func (l *link) connect(a *attempt) {
+	began := time.Now()
 	conn, peer, err := l.m.dial(l.addr, purposeMux)
 	l.mu.Lock()
 	l.attempt = nil
 	if err == nil {
 		a.conn = newOutgoing(l, conn, peer)
+		a.conn.trips.handshake = time.Since(began)
 		l.lastErr = nil
 		l.dropped.Store(false)
 		l.backoff.Reset()

@@ -14,6 +14,7 @@ const roundTripPeriod = 15 * time.Second
 type roundTrips struct {
 	previous, current time.Duration // The minimum of each period.
 	since             time.Time     // The start of the current period. Zero before the first answer.
+	handshake         time.Duration // How long it took to connect, which is more than a round trip.
 }
 
 // add records an answer.
@@ -42,4 +43,37 @@ func (c *outgoing) roundTrip() (time.Duration, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return min(c.trips.previous, c.trips.current), !c.trips.since.IsZero()
+}
+
+// longestDistance limits what a time limit allows for a round trip. A longer one means an overload.
+const longestDistance = time.Second
+
+// distance returns the time that a time limit must allow for one round trip.
+func (c *outgoing) distance() time.Duration {
+	trip, known := c.roundTrip()
+	if !known {
+		trip = c.trips.handshake
+	}
+	return min(trip, longestDistance)
+}
+
+// Distance returns the network round trip to the farthest connected node, or at most a second.
+func (m *Mux) Distance() (longest time.Duration) {
+	for _, c := range m.outgoingConnections() {
+		if trip, known := c.roundTrip(); known {
+			longest = max(longest, trip)
+		}
+	}
+	return min(longest, longestDistance)
+}
+
+func (m *Mux) outgoingConnections() (all []*outgoing) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range m.links {
+		if c := l.conn.Load(); c != nil {
+			all = append(all, c)
+		}
+	}
+	return all
 }

@@ -92,7 +92,7 @@ func (m *Mux) Call(ctx context.Context, nodeID, addr string, id byte, req []byte
 
 // Go calls a service like Call, but returns at once. done is called once with the
 // outcome, usually on the goroutine that reads the connection: it must not block.
-// It may be called before Go returns. limit 0 means RPCTimeout.
+// It may be called before Go returns. limit 0 means RPCTimeout. The network's round trip is added to it.
 func (m *Mux) Go(nodeID, addr string, id byte, req []byte, limit time.Duration, done func([]byte, error)) {
 	if limit <= 0 {
 		limit = m.opts.RPCTimeout
@@ -136,6 +136,7 @@ func (m *Mux) start(nodeID, addr string, id byte, req []byte, k *call) {
 
 // start sends an asynchronous call.
 func (c *outgoing) start(nodeID string, id byte, req []byte, k *call) {
+	k.limit += c.distance()
 	limit, done := k.limit, k.async
 	if err := c.is(nodeID); err != nil {
 		done(nil, err)

@@ -59,7 +59,7 @@ func (l *link) ask(id raft.ServerID, addr raft.ServerAddress, limit time.Duratio
 	if more != nil {
 		req = append(append([]byte(nil), req...), more...)
 	}
-	l.mux.Go(slots.NodeOf(string(id)), string(addr), SvcStatus, req, l.allowForDistance(id, addr, limit), func(b []byte, err error) {
+	l.mux.Go(slots.NodeOf(string(id)), string(addr), SvcStatus, req, limit, func(b []byte, err error) {
 		if err == nil && len(b) < 24 {
 			err = errors.New("that node has no replica of this shard")
 		}
@@ -72,17 +72,11 @@ func (l *link) ask(id raft.ServerID, addr raft.ServerAddress, limit time.Duratio
 	})
 }
 
-// allowForDistance extends the time limit of a request by the network's round trip.
-func (l *link) allowForDistance(id raft.ServerID, addr raft.ServerAddress, limit time.Duration) time.Duration {
-	trip, _ := l.RoundTrip(id, addr)
-	return limit + trip
-}
-
 // AskLeads asks the presumed leader whether it still leads (see store/failure_detector.go). Its
 // process may have restarted too quickly for the exit to be noticed.
 func (l *link) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, answer func(leads bool, err error)) {
 	req := binary.BigEndian.AppendUint32(nil, l.group)
-	l.mux.Go(slots.NodeOf(string(id)), string(addr), SvcLeading, req, l.allowForDistance(id, addr, limit), func(b []byte, err error) {
+	l.mux.Go(slots.NodeOf(string(id)), string(addr), SvcLeading, req, limit, func(b []byte, err error) {
 		answer(len(b) == 1 && b[0] == 1, err)
 	})
 }

@@ -71,7 +71,7 @@ func (w MapWriter) ProposeEpoch(ctx context.Context, ch slots.Change) (epoch uin
 // TryPropose proposes a change with a short timeout, and reports whether it was committed. It only
 // logs a failure. The caller retries later.
 func (w MapWriter) TryPropose(ctx context.Context, ch slots.Change) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, w.Allowing(time.Second))
 	defer cancel()
 	err := w.Propose(ctx, ch)
 	if err != nil {
@@ -158,7 +158,7 @@ func (w MapWriter) NewestVersion(ctx context.Context) (version uint64, ok bool) 
 	if c.Leading() {
 		return w.Map().Version, c.Confirm() == nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, w.Allowing(time.Second))
 	defer cancel()
 	id, addr := c.Leader()
 	ok = id != "" && id != w.ID() && w.Call(ctx, id, addr, SvcVersion, struct{}{}, &version) == nil
@@ -183,9 +183,9 @@ func (w MapWriter) MapIsNewest(ctx context.Context, m *slots.Map) bool {
 	return version == m.Version
 }
 
-// ConfirmNewest is like MapIsNewest with a timeout of one second.
+// ConfirmNewest is like MapIsNewest with a short timeout.
 func (w MapWriter) ConfirmNewest(m *slots.Map) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), w.Allowing(time.Second))
 	defer cancel()
 	return w.MapIsNewest(ctx, m)
 }

@@ -60,6 +60,19 @@ func (c *Core) TransferContext(parent context.Context, timeout time.Duration) (c
 	return c.Mux.TransferContext(parent, "", timeout)
 }
 
+// tripsPerStep is how many round trips a step may need in a row, such as a change of members or a
+// transfer of leadership.
+const tripsPerStep = 8
+
+// Allowing extends the timeout of a step that involves other nodes by the time for its round trips.
+// Otherwise, a step that is repeated after each timeout would never succeed between distant nodes.
+func (c *Core) Allowing(timeout time.Duration) time.Duration {
+	if !c.Clustered() || c.Mux == nil {
+		return timeout
+	}
+	return timeout + tripsPerStep*c.Mux.Distance()
+}
+
 // SetFailoverTimeout overrides Options.ReplaceWithin. Zero removes the override.
 func (c *Core) SetFailoverTimeout(d time.Duration) { c.tolerated.Store(int64(d)) }
 

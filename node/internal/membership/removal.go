@@ -137,7 +137,7 @@ func (rm *Removal) isReleased(m *slots.Map, group uint32, life int) bool {
 	if leader == rm.n.ID() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*core.ReconcileInterval)
+	ctx, cancel := context.WithTimeout(context.Background(), rm.n.Allowing(2*core.ReconcileInterval))
 	defer cancel()
 	question := binary.BigEndian.AppendUint32(nil, slots.GroupNumber(group, life))
 	others := rm.othersKnown()

@@ -75,7 +75,7 @@ func (rm *Removal) removed(ctx context.Context, id string) bool {
 	if rm.isGone(rm.n.Map(), id) {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, rm.n.Allowing(time.Second))
 	defer cancel()
 	for other, addr := range rm.othersKnown() {
 		gone := false

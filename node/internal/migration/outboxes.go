@@ -47,7 +47,7 @@ func (s *migrationStep) drainOutboxes(ctx context.Context) error {
 		})
 		return done
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.of.n.Allowing(drainTimeout))
 	defer cancel()
 	if !drained() && !core.PollFast(ctx, drained) {
 		return errors.New("TRYAGAIN the shard keeps its last slots until its captured changes are delivered: see CHANGES LIST")

@@ -219,14 +219,14 @@ func (s *migrationStep) run(ctx context.Context) error {
 	if err := s.drainOutboxes(ctx); err != nil {
 		return err
 	}
-	hold, cancel := context.WithTimeout(ctx, holdFor+time.Duration(hotBytes/hotRate)*time.Second)
+	hold, cancel := context.WithTimeout(ctx, mvs.n.Allowing(holdFor+time.Duration(hotBytes/hotRate)*time.Second))
 	defer cancel()
 	if err = s.handOver(hold); err == nil {
 		return nil
 	}
 	// The change of owner may have been committed despite the error. settle finds that out from the
 	// control group, and unseals the slots.
-	back, cancel := context.WithTimeout(context.Background(), holdFor)
+	back, cancel := context.WithTimeout(context.Background(), mvs.n.Allowing(holdFor))
 	defer cancel()
 	if unsettled := mvs.settle(back, s.g, s.from); unsettled != nil {
 		mvs.n.Log.Warn("some slots are unavailable until the control group responds", "group", s.from, "reason", unsettled)

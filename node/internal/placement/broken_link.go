@@ -131,7 +131,7 @@ func (ld *Leadership) betterConnected(m *slots.Map, candidates []string) (better
 
 // transferAllTo transfers each group that this node leads to one of the nodes, if one of them can lead it.
 func (ld *Leadership) transferAllTo(nodes []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), ld.n.Allowing(2*time.Second))
 	defer cancel()
 	m, led := ld.n.Map(), ld.ledBy(ld.n.ID())
 	shardrpc.Each(len(led), func(i int) {

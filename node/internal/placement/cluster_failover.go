@@ -53,7 +53,7 @@ func (ld *Leadership) TakeOver(ctx context.Context) error {
 	if err := ld.n.Propose(ctx, slots.Change{Follow: &slots.Follow{Node: self.ID, Lead: true}}); err != nil {
 		return err
 	}
-	led, cancel := context.WithTimeout(ctx, takeoverWait)
+	led, cancel := context.WithTimeout(ctx, ld.n.Allowing(takeoverWait))
 	defer cancel()
 	ld.n.WaitUntil(led, func() bool {
 		m := ld.n.Map()

@@ -63,7 +63,7 @@ func (p *Placement) IsLosingReplica(m *slots.Map, mg *slots.Group) bool {
 // TransferBeforeLeaving transfers leadership to a voter that stays, and reports whether it
 // succeeded. If a leader removed itself, the shard would have to wait for an election.
 func (p *Placement) TransferBeforeLeaving(ctx context.Context, m *slots.Map, mg *slots.Group, g *store.Group) bool {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, p.n.Allowing(2*time.Second))
 	defer cancel()
 	for _, s := range g.Members() {
 		node := m.Nodes[slots.NodeOf(string(s.ID))]

@@ -186,7 +186,7 @@ var ErrTransferPending = errors.New("the target node is not the primary yet")
 // RequestTransfer makes one attempt to transfer the first shard's leadership, locally or through
 // the current leader.
 func (ld *Leadership) RequestTransfer(ctx context.Context, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, ld.n.Allowing(2*time.Second))
 	defer cancel()
 	asked := ld.n.ID()
 	var err error

@@ -154,7 +154,7 @@ func (ld *Leadership) TransferToPreferred(ctx context.Context, m *slots.Map, mg 
 		ld.returning.measureAgain(g)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, ld.n.Allowing(2*time.Second))
 	defer cancel()
 	if err := g.Transfer(ctx, slots.ServerID(p.ID, mg.Life(p.ID)), p.PeerAddr()); err != nil {
 		ld.n.Log.Debug("cannot transfer leadership to the preferred node", "group", mg.ID, "error", err)

@@ -227,7 +227,7 @@ func (p *Placement) ReconcileMembers(ctx context.Context, m *slots.Map, r *store
 		// The map lists the members of the recovered group, which this old one must not contact.
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, p.n.Allowing(time.Second))
 	defer cancel()
 	step := nextMemberStep(r.Members(), membersOf(m, want), voters)
 	if step.do == nothing {

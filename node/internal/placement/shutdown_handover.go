@@ -18,6 +18,9 @@ import (
 // has recorded the new shard leaders. A redirected client that reloads the slots then gets the new
 // leaders from every node, and does not return to a closed port.
 
+// HandOverTime returns how long HandOver may take in a shutdown. It has two steps in a row.
+func (ld *Leadership) HandOverTime() time.Duration { return 2 * ld.n.Allowing(2500*time.Millisecond) }
+
 // HandOver transfers all of this node's leaderships, the control group last. It returns when the
 // new leaders are known or ctx ends, and reports whether clients must move to other nodes.
 func (ld *Leadership) HandOver(ctx context.Context) (moved bool) {
@@ -83,7 +86,7 @@ func (ld *Leadership) logNotHandedOver(r *store.Replica, err error) {
 
 // awaitLeader waits for the election after a transfer, so that clients can be redirected.
 func (ld *Leadership) awaitLeader(ctx context.Context, r *store.Replica) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, ld.n.Allowing(time.Second))
 	defer cancel()
 	ld.n.WaitUntil(ctx, func() bool {
 		id, _ := r.Leader()
@@ -94,7 +97,7 @@ func (ld *Leadership) awaitLeader(ctx context.Context, r *store.Replica) {
 // awaitEntered waits until the slot map no longer lists this node as a leader. The timeout is
 // short, because a shard that no node took over stays listed.
 func (ld *Leadership) awaitEntered(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, ld.n.Allowing(time.Second))
 	defer cancel()
 	ld.n.WaitUntil(ctx, func() bool {
 		for _, g := range ld.n.Map().Groups {

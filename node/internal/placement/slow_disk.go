@@ -54,7 +54,7 @@ func (h *Health) serveWriteTime(_ string, _, dst []byte) []byte {
 
 // writeTimeOf requests another node's write latency. It returns 0 if that is unknown.
 func (h *Health) writeTimeOf(ctx context.Context, node *slots.Node) time.Duration {
-	ctx, cancel := context.WithTimeout(ctx, core.ReconcileInterval)
+	ctx, cancel := context.WithTimeout(ctx, h.n.Allowing(core.ReconcileInterval))
 	defer cancel()
 	b, err := h.n.Mux.Call(ctx, node.ID, node.PeerAddr(), core.SvcWriteTime, nil)
 	if err != nil || len(b) != 8 {
@@ -129,7 +129,7 @@ func (h *Health) handOverSlow(ctx context.Context, r *store.Replica, to raft.Ser
 	if time.Since(h.slow.handed[r.ID()]) < slowPause {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, h.n.Allowing(2*time.Second))
 	defer cancel()
 	if err := r.Transfer(ctx, string(to.ID), string(to.Address)); err != nil {
 		h.n.Log.Debug("cannot transfer leadership although this node's disk is slow", "group", r.ID(), "node", to.Address, "error", err)

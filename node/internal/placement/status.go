@@ -277,7 +277,7 @@ func (st *Status) newestMap(ctx context.Context) (m *slots.Map, confirmed string
 	if st.n.CurrentCluster() == "" {
 		return st.n.Map(), "yes" // No other node could have a newer one.
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, st.n.Allowing(answerWithin))
 	defer cancel()
 	version, ok := st.n.NewestVersion(ctx)
 	if ok && core.Poll(ctx, func() bool { return st.n.Map().Version >= version }) {
@@ -410,7 +410,7 @@ type LeaderStats struct {
 // GroupStats asks all nodes for the groups that they lead. If two claim a group, the higher term
 // wins.
 func (st *Status) GroupStats(ctx context.Context, m *slots.Map) map[uint32]*LeaderStats {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, st.n.Allowing(answerWithin))
 	defer cancel()
 	all := map[uint32]*LeaderStats{}
 	var mu sync.Mutex // Guards all.

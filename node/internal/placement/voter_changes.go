@@ -45,7 +45,7 @@ func (p *Placement) LogVoters(r *store.Replica, nodes int) {
 // not retry a failure without a pause. first is the node that should lead, which is the first to get
 // a vote, or "".
 func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.Replica, first string) bool {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, p.n.Allowing(2*time.Second))
 	defer cancel()
 	if term := r.Serving(); r.ID() == core.PlainGroup && term != p.firstLed.term {
 		p.firstLed.term, p.firstLed.since = term, time.Now()

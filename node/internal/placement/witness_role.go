@@ -83,7 +83,7 @@ func (p *Placement) announceRole(ctx context.Context, witness bool) {
 // dropData closes the in-memory replica once another node leads, and reports whether it did.
 func (p *Placement) dropData(ctx context.Context, g *store.Group) bool {
 	if g.Leading() {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		ctx, cancel := context.WithTimeout(ctx, p.n.Allowing(2*time.Second))
 		defer cancel()
 		if err := g.HandOver(ctx); err != nil {
 			p.n.Log.Debug("cannot transfer leadership before becoming a witness", "error", err)

@@ -24,7 +24,7 @@ import (
 
 // CheckSettings asks the other nodes to validate values. It ignores nodes that do not respond.
 func (st *Settings) CheckSettings(ctx context.Context, values map[string][]byte) error {
-	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, st.n.Allowing(settingsTimeout))
 	defer cancel()
 	return st.askOthers(ctx, func(ctx context.Context, other *slots.Node) error {
 		err := st.n.Call(ctx, other.ID, other.PeerAddr(), core.SvcCheckSettings, values, nil)
@@ -112,7 +112,7 @@ func applyContext(ctx context.Context, s *slots.Settings) (context.Context, cont
 // or the control group's leader marks the node as failed.
 func (st *Settings) awaitOther(ctx, applying context.Context, other *slots.Node, revision uint64) (a settingsAnswer, reached bool) {
 	for {
-		once, cancel := context.WithTimeout(applying, settingsTimeout)
+		once, cancel := context.WithTimeout(applying, st.n.Allowing(settingsTimeout))
 		err := st.n.Call(once, other.ID, other.PeerAddr(), core.SvcSettings, revision, &a)
 		cancel()
 		if now := st.n.Map().Nodes[other.ID]; err != nil && (errors.Is(err, peer.ErrNotDelivered) || now == nil || now.Failed) {

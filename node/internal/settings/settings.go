@@ -251,7 +251,7 @@ func (st *Settings) NewestSettings(ctx context.Context) bool {
 	if f == nil || st.n.Control() == nil {
 		return true // It belongs to no cluster yet.
 	}
-	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, st.n.Allowing(settingsTimeout))
 	defer cancel()
 	return core.Poll(ctx, func() bool {
 		limit := settingsTimeout

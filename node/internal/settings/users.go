@@ -38,7 +38,7 @@ const usersTimeout = time.Second
 // awaitUsers waits until all nodes have applied a revision, because a client may use a new password
 // immediately.
 func (st *Settings) awaitUsers(ctx context.Context, revision uint64) {
-	ctx, cancel := context.WithTimeout(ctx, usersTimeout)
+	ctx, cancel := context.WithTimeout(ctx, st.n.Allowing(usersTimeout))
 	defer cancel()
 	var others sync.WaitGroup
 	for _, other := range st.n.Map().Nodes {
