@@ -188,7 +188,7 @@ func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswe
 	if last := r.answer.Load(); !r.hurry.Swap(false) && last != nil && last.Brief && r.to == id && time.Since(r.at) < repeatReports(p.n.Map()) && reflect.DeepEqual(report, r.sent) {
 		return last, nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), p.n.Allowing(2*core.ReconcileInterval))
+	ctx, cancel := context.WithTimeout(context.Background(), 2*core.ReconcileInterval+p.n.Mux.Distance())
 	defer cancel()
 	a := &redundancyAnswer{came: time.Now()}
 	if err := p.n.Call(ctx, id, addr, core.SvcRedundancy, report, a); err != nil {

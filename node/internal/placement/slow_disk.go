@@ -54,7 +54,7 @@ func (h *Health) serveWriteTime(_ string, _, dst []byte) []byte {
 
 // writeTimeOf requests another node's write latency. It returns 0 if that is unknown.
 func (h *Health) writeTimeOf(ctx context.Context, node *slots.Node) time.Duration {
-	ctx, cancel := context.WithTimeout(ctx, h.n.Allowing(core.ReconcileInterval))
+	ctx, cancel := context.WithTimeout(ctx, core.ReconcileInterval+h.n.Mux.Distance())
 	defer cancel()
 	b, err := h.n.Mux.Call(ctx, node.ID, node.PeerAddr(), core.SvcWriteTime, nil)
 	if err != nil || len(b) != 8 {
