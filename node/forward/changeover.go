@@ -29,10 +29,15 @@ const (
 	announceDelay = 500 * time.Millisecond
 	// finishTimeout limits the wait for writes in progress. They may be the reason for the change.
 	finishTimeout = 400 * time.Millisecond
+
+	// Between distant nodes, both grow by these numbers of round trips.
+	announceTrips, finishTrips = 6, 10
 )
 
 // changeover decides whether writes may begin. It is safe for concurrent use.
 type changeover struct {
+	distance func() time.Duration // The round trip to a majority. It may be nil.
+
 	enabled atomic.Bool
 	ask     atomic.Pointer[func() bool]
 	finish  atomic.Pointer[func()]
@@ -86,9 +91,9 @@ func (c *changeover) prepare(ctx context.Context) (done func(moved bool)) {
 	c.planned.Add(1)
 	var delay time.Duration
 	if c.listened() {
-		delay = announceDelay
+		delay = c.allowing(announceDelay, announceTrips)
 		c.until.Store(math.MaxInt64)
-		ctx, cancel := context.WithTimeout(ctx, finishTimeout)
+		ctx, cancel := context.WithTimeout(ctx, c.allowing(finishTimeout, finishTrips))
 		defer cancel()
 		// A pop that is about to block is found by a later round.
 		for pause := time.Millisecond; c.running.Load() > 0; pause = min(2*pause, finishTimeout/20) {
@@ -111,6 +116,22 @@ func (c *changeover) prepare(ctx context.Context) (done func(moved bool)) {
 			c.until.Store(0)
 		}
 	}
+}
+
+// allowing extends a time by a number of round trips.
+func (c *changeover) allowing(d, trips time.Duration) time.Duration {
+	if c.distance == nil {
+		return d
+	}
+	return d + trips*c.distance()
+}
+
+// majorityRoundTrip returns the distance of the first shard's voters, or zero if it is unknown.
+func (fw *Forwarder) majorityRoundTrip() time.Duration {
+	if g := fw.first.replica(); g != nil {
+		return min(g.MajorityRoundTrip(), time.Second)
+	}
+	return 0
 }
 
 func (c *changeover) listened() bool {
@@ -142,7 +163,7 @@ func (c *changeover) noteRole(leads bool) (holds bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if holds = c.led.Load() && !leads && c.planned.Load() == 0; holds {
-		c.until.Store(monotonic.Now() + int64(announceDelay))
+		c.until.Store(monotonic.Now() + int64(c.allowing(announceDelay, announceTrips)))
 		c.deposed.Store(monotonic.Now())
 	}
 	c.led.Store(leads) // Last, so that a concurrent write finds either the old role or the hold.

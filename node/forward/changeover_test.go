@@ -4,6 +4,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestChangeoverDelaysConcurrentWrites(t *testing.T) {
@@ -25,5 +26,26 @@ func TestChangeoverDelaysConcurrentWrites(t *testing.T) {
 			})
 		}
 		writers.Wait()
+	})
+}
+
+// TestHoldGrowsWithDistance checks that writes wait until a distant successor can have been announced.
+func TestHoldGrowsWithDistance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const trip = 200 * time.Millisecond
+		c := changeover{distance: func() time.Duration { return trip }}
+		c.enabled.Store(true)
+		c.admit(true)
+		began := time.Now()
+		c.prepare(t.Context())(true) // The admitted write never ends.
+		if took := time.Since(began); took < 10*trip {
+			t.Errorf("the writes in progress have %v", took)
+		}
+		if time.Sleep(announceDelay + 5*trip); c.admit(false) {
+			t.Error("a write begins before the announcement")
+		}
+		if time.Sleep(2 * trip); !c.admit(false) {
+			t.Error("writes are still held")
+		}
 	})
 }

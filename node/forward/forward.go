@@ -124,6 +124,7 @@ func New(n Node, o Options) *Forwarder {
 	fw.next.Store(fw.lowest)
 	fw.first = newGroup(fw, First)
 	fw.shards = newShards(fw)
+	fw.changeover.distance = fw.majorityRoundTrip
 	return fw
 }
 
