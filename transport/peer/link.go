@@ -175,7 +175,7 @@ type dialled struct {
 	proof proof
 }
 
-// dial connects and shakes hands, within DialTimeout. The connection is tracked.
+// dial connects and shakes hands, within DialTimeout and the round trips. The connection is tracked.
 //
 // A node that asks for TLS begins with it, any other without. If the other end wants it otherwise, and this one
 // can do that, it takes a second try: so TLS can be turned on and off on one node after the other.
@@ -210,14 +210,21 @@ func (m *Mux) TrySecure(addr string) error {
 // errNoTLSThere says that the other end doesn't speak TLS.
 var errNoTLSThere = errors.New("the connecting node requires TLS, but the accepting node has no certificate or runs a release before 0.3.0")
 
+// handshakeTrips is how many round trips it takes to connect, to start TLS, and to authenticate.
+const handshakeTrips = 4
+
 // dialOnce is dial with or without TLS.
 func (m *Mux) dialOnce(addr string, purpose byte, secure bool) (net.Conn, dialled, error) {
-	ctx, cancel := context.WithTimeout(m.ctx, m.opts.DialTimeout)
+	began := time.Now()
+	connecting, cancel := context.WithTimeout(m.ctx, m.opts.DialTimeout)
 	defer cancel()
-	conn, err := m.link(addr).dialNetwork(ctx)
+	conn, err := m.link(addr).dialNetwork(connecting)
 	if err != nil {
 		return nil, dialled{}, fmt.Errorf("peer: dial: %w", err)
 	}
+	// Connecting has taken one round trip.
+	ctx, cancel := context.WithDeadline(m.ctx, began.Add(m.opts.DialTimeout+handshakeTrips*time.Since(began)))
+	defer cancel()
 	conn = nonblock.Conn(conn)
 	if !m.track(conn) {
 		return nil, dialled{}, ErrClosed

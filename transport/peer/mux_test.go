@@ -435,3 +435,19 @@ func dialling(l *link) bool {
 	defer l.mu.Unlock()
 	return l.attempt != nil
 }
+
+// TestHandshakeBetweenContinents connects over a link on which the handshake exceeds DialTimeout.
+func TestHandshakeBetweenContinents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const trip = 400 * time.Millisecond
+		n, a, b, _, _ := pair(t)
+		register(b)
+		n.SetDelay("a", "b", trip/2, 0)
+		n.SetDelay("b", "a", trip/2, 0)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := a.Call(ctx, nodeID("b"), "b:17001", echo, nil); err != nil || a.Distance() != trip {
+			t.Errorf("the distance is %v: %v", a.Distance(), err)
+		}
+	})
+}

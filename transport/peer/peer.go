@@ -92,8 +92,8 @@ type Options struct {
 	// Logger defaults to one that discards.
 	Logger hclog.Logger
 
-	// DialTimeout limits connecting and handshake together. Default 750 ms; it is
-	// also how long after a partition heals a node can stay unreachable.
+	// DialTimeout limits connecting and handshake together, apart from the handshake's round trips.
+	// Default 750 ms; it is also how long after a partition heals a node can stay unreachable.
 	DialTimeout time.Duration
 	// RPCTimeout limits heartbeats, votes, leadership transfers and calls without
 	// a deadline of their own. Default 1 s.

@@ -53,7 +53,7 @@ func (w MapWriter) lives(ctx context.Context, m *slots.Map, old *slots.Node) boo
 	if old.ID == w.ID() || w.Mux.Up(old.ID) {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond+w.Mux.Distance())
 	defer cancel()
 	var found atomic.Bool
 	var wg sync.WaitGroup

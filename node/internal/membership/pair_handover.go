@@ -234,7 +234,7 @@ func (r *Replication) askSuccessor(of datadir.Successor, cluster string) (answer
 		return answer, errors.Join(err, merr)
 	}
 	defer mux.Close()
-	ctx, cancel = context.WithTimeout(context.Background(), reclaimLimit)
+	ctx, cancel = context.WithTimeout(context.Background(), 3*reclaimLimit) // It includes a handshake.
 	defer cancel()
 	err = core.CallJSON(ctx, mux, of.Node, addr, core.SvcReclaim, cluster, &answer)
 	return answer, err

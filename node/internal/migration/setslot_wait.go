@@ -77,7 +77,7 @@ func (s *Slots) AwaitAgreement(atMost time.Duration) {
 		}
 		others.Go(func() {
 			for began := time.Now(); ctx.Err() == nil && !s.n.Stopping(); {
-				within, cancel := context.WithTimeout(ctx, answersIn)
+				within, cancel := context.WithTimeout(ctx, answersIn+s.n.Mux.Distance())
 				b, err := s.n.Mux.Call(within, id, other.PeerAddr(), core.SvcAssigned, nil)
 				cancel()
 				if err != nil && time.Since(began) < agreeIn && time.Since(s.n.Mux.Heard(id)) < answersIn {
