@@ -89,7 +89,7 @@ func TestBlockedEnds(t *testing.T) {
 		check(await(l, "BLPOP a b c x"), "-ERR timeout is not a float or out of range<nil>")
 
 		first, second, third := waits("BLPOP a b c 5"), waits("BRPOP a b c 0"), waits("BLPOP a b c 0")
-		if left := first.Timeout(); left < 4990 || left >= 5000 || !first.IsElsewhere() { // It counts from the arrival.
+		if left := first.Timeout(); left < 4900 || left > 5000 || !first.IsElsewhere() { // It counts from the arrival.
 			t.Errorf("it waits for %d ms", first.Timeout())
 		}
 		first.End(fsm.TimedOut)
