@@ -88,8 +88,11 @@ func TestBlockedEnds(t *testing.T) {
 		run(l, "DEL b")
 		check(await(l, "BLPOP a b c x"), "-ERR timeout is not a float or out of range<nil>")
 
-		first, second, third := waits("BLPOP a b c 5"), waits("BRPOP a b c 0"), waits("BLPOP a b c 0")
-		if left := first.Timeout(); left < 4900 || left > 5000 || !first.IsElsewhere() { // It counts from the arrival.
+		arrived := time.Now()
+		first := waits("BLPOP a b c 5")
+		left := 5000 - time.Since(arrived).Milliseconds() // The timeout counts from the arrival.
+		second, third := waits("BRPOP a b c 0"), waits("BLPOP a b c 0")
+		if first.Timeout() != left || !first.IsElsewhere() {
 			t.Errorf("it waits for %d ms", first.Timeout())
 		}
 		first.End(fsm.TimedOut)
