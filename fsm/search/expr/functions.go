@@ -30,7 +30,7 @@ var functions = map[string]function{
 	"exp": mathFunction(math.Exp), "log": mathFunction(math.Log), "log2": mathFunction(math.Log2),
 	"sqrt": mathFunction(math.Sqrt),
 
-	"lower": caseFunction(text.Lower), "upper": caseFunction(strings.ToUpper),
+	"lower": caseFunction(text.Lower), "upper": caseFunction(text.Upper),
 
 	"exists":      {1, 1, "", func(_ *meter.Meter, a []Value) Value { return Bool(!a[0].Absent()) }},
 	"to_number":   {1, 1, "", func(m *meter.Meter, a []Value) Value { return Num(numberOf(m, a[0])) }},

@@ -76,21 +76,6 @@ func Fold(s string) string {
 	return s
 }
 
-// Lower converts s to lower case. If s is not UTF-8, only its ASCII letters change, so that different
-// binary values stay different. The order of stored suggestions depends on it, so it must not change.
-func Lower(s string) string {
-	if utf8.ValidString(s) {
-		return strings.ToLower(s)
-	}
-	b := []byte(s)
-	for i, c := range b {
-		if 'A' <= c && c <= 'Z' {
-			b[i] += 'a' - 'A'
-		}
-	}
-	return string(b)
-}
-
 // DefaultStopWords lists the words that are not indexed. Source: Redis's page "Stop words".
 var DefaultStopWords = strings.Fields(`a is the an and are as at be but by for if in into it no not of
 	on or such that their then there these they this to was will with`)
