@@ -3,7 +3,7 @@
 #
 # For another processor than this machine's "docker build --platform" has the first part emulated, which is slow: "make packages" compiles there.
 # Naming $BUILDPLATFORM would be quicker, and engines without BuildKit refuse it.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

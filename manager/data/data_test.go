@@ -61,14 +61,14 @@ func TestRepliesAreBounded(t *testing.T) {
 
 func TestLimitTimeout(t *testing.T) {
 	for line, want := range map[string]string{
-		"BLPOP a b 0":                              "BLPOP a b 5",
-		"BLPOP a 0.5":                              "BLPOP a 0.5",
-		"BLMPOP 600 1 a LEFT":                      "BLMPOP 5 1 a LEFT",
-		"BLMPOP":                                   "BLMPOP",
-		"WAIT 9 0":                                 "WAIT 9 5000",
-		"XREAD block 0 STREAMS a 0":                "XREAD block 5000 STREAMS a 0",
-		"XREAD STREAMS block 0":                    "XREAD STREAMS block 0",
-		"XREADGROUP GROUP block 0 STREAMS a 0":     "XREADGROUP GROUP block 0 STREAMS a 0",
+		"BLPOP a b 0":                          "BLPOP a b 5",
+		"BLPOP a 0.5":                          "BLPOP a 0.5",
+		"BLMPOP 600 1 a LEFT":                  "BLMPOP 5 1 a LEFT",
+		"BLMPOP":                               "BLMPOP",
+		"WAIT 9 0":                             "WAIT 9 5000",
+		"XREAD block 0 STREAMS a 0":            "XREAD block 5000 STREAMS a 0",
+		"XREAD STREAMS block 0":                "XREAD STREAMS block 0",
+		"XREADGROUP GROUP block 0 STREAMS a 0": "XREADGROUP GROUP block 0 STREAMS a 0",
 		"XREADGROUP GROUP streams c BLOCK 0 NOACK": "XREADGROUP GROUP streams c BLOCK 5000 NOACK",
 		"LEASE ACQUIRE a me 9000":                  "LEASE ACQUIRE a me 9000",
 		"LEASE ACQUIRE a me 9000 WAIT 0":           "LEASE ACQUIRE a me 9000 WAIT 5000",

@@ -1,12 +1,12 @@
 // A module of its own: nothing of this is in the server.
 module github.com/quorate/quorate/packaging/image
 
-go 1.26.0
+go 1.27.0
 
 require github.com/google/go-containerregistry v0.22.1
 
 require (
-	github.com/klauspost/compress v1.19.2 // indirect
+	github.com/klauspost/compress v1.21.1 // indirect
 	github.com/opencontainers/go-digest v1.0.0 // indirect
 	github.com/opencontainers/image-spec v1.1.1 // indirect
 )

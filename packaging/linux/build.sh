@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 : "${DIST:?}" "${VERSION:?}" "${SOURCE_DATE_EPOCH:?}"
 
-nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
 
 source scripts/progress.sh
 packaging/documents.sh "$DIST/share/doc"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/cdproto/target"
 	"github.com/chromedp/chromedp"
@@ -117,9 +118,11 @@ func open(t *testing.T) *browser {
 func use(t *testing.T, ctx context.Context) *browser {
 	t.Helper()
 	b := &browser{t: t, ctx: ctx}
-	chromedp.ListenTarget(ctx, b.hear)
-	if err := chromedp.Run(ctx); err != nil { // without a limit: the browser ends with the context of its first command
+	if err := chromedp.Do(ctx); err != nil { // without a limit: the browser ends with the context of its first command
 		flaky.Fatalf(t, "start the browser: %v", err)
+	}
+	if err := chromedp.Listen(ctx, b.hear); err != nil {
+		t.Fatal(err)
 	}
 	return b
 }
@@ -127,16 +130,17 @@ func use(t *testing.T, ctx context.Context) *browser {
 // another opens a window of the same browser for somebody else, who has his own session.
 func (b *browser) another(t *testing.T) *browser {
 	t.Helper()
-	root := cdp.WithExecutor(b.ctx, chromedp.FromContext(b.ctx).Browser)
-	session, err := target.CreateBrowserContext().WithDisposeOnDetach(true).Do(root)
+	session, err := chromedp.CallBrowser(b.ctx, target.CreateBrowserContext,
+		target.CreateBrowserContextParams{DisposeOnDetach: new(true)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := target.CreateTarget("about:blank").WithBrowserContextID(session).WithNewWindow(true).Do(root)
+	window, err := chromedp.CallBrowser(b.ctx, target.CreateTarget,
+		target.CreateTargetParams{URL: "about:blank", BrowserContextID: session.BrowserContextID, NewWindow: new(true)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := chromedp.NewContext(b.ctx, chromedp.WithTargetID(id))
+	ctx, cancel := chromedp.NewContext(b.ctx, chromedp.WithTargetID(window.TargetID))
 	t.Cleanup(cancel)
 	return use(t, ctx)
 }
@@ -147,21 +151,30 @@ func (b *browser) hear(event any) {
 	defer b.mu.Unlock()
 	switch e := event.(type) {
 	case *runtime.EventExceptionThrown:
-		b.wrong = append(b.wrong, e.ExceptionDetails.Error())
+		b.wrong = append(b.wrong, (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error())
 	case *log.EventEntryAdded:
-		if e.Entry.Level == log.LevelError {
+		if e.Entry.Level == log.EntryLevelError {
 			b.wrong = append(b.wrong, e.Entry.Text+" "+e.Entry.URL)
 		}
 	}
 }
 
-func (b *browser) do(actions ...chromedp.Action) {
+func (b *browser) do(actions ...chromedp.Action[chromedp.Void]) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, patience)
 	defer cancel()
-	if err := chromedp.Run(ctx, actions...); err != nil {
+	if err := chromedp.Do(ctx, actions...); err != nil {
 		b.t.Fatal(err)
 	}
+}
+
+// clearCookies makes the browser forget its session.
+func (b *browser) clearCookies() {
+	b.t.Helper()
+	b.do(chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
+		_, err := cdp.Call(ctx, t, network.ClearBrowserCookies, cdp.Empty{})
+		return err
+	}))
 }
 
 // visit opens a page, as soon as somebody answers there. It does what people do with a page that stays empty: Chromium ends its connections when an
@@ -172,9 +185,9 @@ func (b *browser) visit(url string) {
 		ctx, cancel := context.WithTimeout(b.ctx, 10*time.Second)
 		defer cancel()
 		if url == "about:blank" {
-			return chromedp.Run(ctx, chromedp.Navigate(url))
+			return chromedp.Do(ctx, chromedp.Navigate(url))
 		}
-		return chromedp.Run(ctx, chromedp.Navigate(url), chromedp.Poll(`document.querySelector("h1, h2, dialog[open]")?.textContent`, nil, chromedp.WithPollingTimeout(8*time.Second)))
+		return chromedp.Do(ctx, chromedp.Navigate(url), chromedp.Poll[chromedp.Void](`document.querySelector("h1, h2, dialog[open]")?.textContent`, chromedp.WithPollingTimeout(8*time.Second)))
 	})
 	if err != nil {
 		flaky.Fatalf(b.t, "opening %s: %v", url, err)
@@ -183,10 +196,10 @@ func (b *browser) visit(url string) {
 
 // eval returns what an expression is, with the functions of find.
 func (b *browser) eval(expression string, out any) error {
-	var text string
 	ctx, cancel := context.WithTimeout(b.ctx, patience)
 	defer cancel()
-	if err := chromedp.Run(ctx, chromedp.Evaluate("window.quorate || "+find+"; JSON.stringify("+expression+")", &text)); err != nil {
+	text, err := chromedp.Run(ctx, chromedp.Evaluate[string]("window.quorate || "+find+"; JSON.stringify("+expression+")"))
+	if err != nil {
 		return err
 	}
 	return json.Unmarshal([]byte(text), out)

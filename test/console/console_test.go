@@ -13,7 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"github.com/redis/go-redis/v9"
@@ -207,7 +206,7 @@ func (b *browser) grow(all []*machine, port, secret string) {
 	}()
 	b.do(chromedp.KeyEvent("/"))                                                                                // by the keyboard alone
 	b.until("the key is only for the page", "(document.querySelector('dialog[open] input').value = '') === ''") // chromedp types it all the same
-	b.do(chromedp.SendKeys("dialog[open] input", "db-1"+kb.Enter, chromedp.ByQuery))
+	b.do(chromedp.SendKeys(chromedp.CSS("dialog[open] input"), "db-1"+kb.Enter))
 	b.says("Shards and replicas")
 	b.press("Configuration")
 	b.fill("Database clustering", "true", "Number of shards", "4")
@@ -277,7 +276,7 @@ func (b *browser) watch(all []*machine) {
 // begin is somebody who begins anew, and says who he is.
 func (b *browser) begin(m *machine, who, secret string) {
 	b.t.Helper()
-	b.do(network.ClearBrowserCookies())
+	b.clearCookies()
 	b.visit("about:blank") // else only the part behind # would change
 	b.visit(m.page())
 	b.says("Log in")
@@ -359,7 +358,7 @@ func (b *browser) forget(all []*machine) {
 	b.login(all[0], user, password)
 	b.press("db-1", "Configuration")
 	b.fill("Memory limit", "350 MB")
-	b.do(network.ClearBrowserCookies())
+	b.clearCookies()
 	b.says("Log in again")
 	b.fill("Password", "wrong")
 	b.press("Log in")

@@ -12,7 +12,7 @@ import (
 // sample is a module. The first six functions of package p have one mutation each, with different
 // outcomes. The others have one mutation for every other function of the switch.
 var sample = map[string]string{
-	"go.mod":  "module sample\n\ngo 1.26\n",
+	"go.mod":  "module sample\n\ngo 1.27\n",
 	"main.go": `package main; import "sample/p"; func main() { n := 0; p.InServer(&n); print(n) }`,
 	"p/p.go": `package p
 		func Checked(n *int) { *n = 1 }

@@ -12,7 +12,7 @@ import (
 func TestOverlay(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":     "module sample\n\ngo 1.26\n",
+		"go.mod":     "module sample\n\ngo 1.27\n",
 		"main.go":    "package main\n\nimport \"sample/sum\"\n\nfunc main() { print(sum.Of(1, 1)) }\n",
 		"sum/sum.go": "package sum\n\nfunc Of(a, b int) int { return a + b }\n",
 		"sum/sum_test.go": `package sum

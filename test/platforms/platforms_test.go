@@ -17,7 +17,7 @@ func TestPlatforms(t *testing.T) {
 // TestFindsFault: a number that doesn't fit 32 bits, and a file that only one system has.
 func TestFindsFault(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"go.mod": "module x\n\ngo 1.24\n", "main.go": "package main\n\nvar n int = 1 << 40\n\nfunc main() { println(n, here) }\n",
+	for name, text := range map[string]string{"go.mod": "module x\n\ngo 1.27\n", "main.go": "package main\n\nvar n int = 1 << 40\n\nfunc main() { println(n, here) }\n",
 		"here_linux.go": "package main\n\nconst here = 1\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -45,7 +45,7 @@ func TestExits(t *testing.T) { os.Exit(3) }
 func TestRun(t *testing.T) {
 	dir := t.TempDir()
 	err := errors.Join(os.CopyFS(dir+"/flaky", os.DirFS("../flaky")), os.CopyFS(dir, fstest.MapFS{
-		"go.mod":    {Data: []byte("module sample\ngo 1.26\n")},
+		"go.mod":    {Data: []byte("module sample\ngo 1.27\n")},
 		"s_test.go": {Data: []byte(sample)},
 		"listed":    {Data: []byte("# Comment\n\nsample TestSkipped: no such\n")},
 		"other":     {Data: []byte("sample TestSkipped: too slow\nsample Test: no such program\n")},

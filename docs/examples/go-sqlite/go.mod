@@ -1,10 +1,10 @@
 module example.com/mirror
 
-go 1.26.0
+go 1.27.0
 
 require (
-	github.com/mattn/go-sqlite3 v1.14.53
-	github.com/redis/go-redis/v9 v9.23.0
+	github.com/mattn/go-sqlite3 v1.14.58
+	github.com/redis/go-redis/v9 v9.24.1
 )
 
 require (
