@@ -112,7 +112,7 @@ lint_javascript() {
 	local files
 	mapfile -t files < <(changed '*.js' '*.mjs' '*.cjs')
 	((${#files[@]})) || return 0
-	provide npm eslint@9.39.5 @eslint/js@9.39.5 globals@17.15.1
+	provide npm eslint@10.17.0 @eslint/js@10.0.1 globals@17.16.0
 	check "$base" run_eslint "${files[@]}"
 }
 

@@ -16,7 +16,7 @@ import (
 // npmPackages lists the sets of packages that tests use, at the versions that people get today.
 var npmPackages = map[string][]string{
 	"clients": {"ioredis@6", "redis@6"},
-	"queues":  {"ioredis@6", "bullmq@6", "rsmq@0.12", "bee-queue@2", "redis-semaphore@5", "rate-limiter-flexible@11"},
+	"queues":  {"ioredis@6", "bullmq@6", "rsmq@0.12", "bee-queue@2", "redis-semaphore@6", "rate-limiter-flexible@11"},
 }
 
 // installedEnv precedes the name of a set in the environment variable that holds its directory.

@@ -1,10 +1,10 @@
 // Keeps a copy of the strings price:* in an SQLite file.
-import Database from "libsql";
+import { DatabaseSync } from "node:sqlite";
 import { entries, head, read } from "./capture.mjs";
 import { db, retry } from "./connection.mjs";
 
 if (process.argv.length !== 3) throw new Error("expected the argument FILE");
-const sql = new Database(process.argv[2]);
+const sql = new DatabaseSync(process.argv[2]);
 sql.exec(`
   PRAGMA busy_timeout = 5000;
   PRAGMA journal_mode = WAL;
@@ -15,8 +15,8 @@ sql.exec(`
 
 // Executes a statement in the current transaction, or in a new one.
 function write(statement, ...values) {
-  if (!sql.inTransaction) sql.exec("BEGIN");
-  sql.prepare(statement).run(values);
+  if (!sql.isTransaction) sql.exec("BEGIN");
+  sql.prepare(statement).run(...values);
 }
 
 function store(key, value) {
