@@ -169,8 +169,7 @@ func problemOf(err error) string {
 	if at := strings.Index(text, "TRYAGAIN "); at >= 0 {
 		return text[at:]
 	}
-	var slot *slots.SlotError
-	if errors.As(err, &slot) {
+	if slot, ok := errors.AsType[*slots.SlotError](err); ok {
 		text = "Slot " + strings.TrimPrefix(slot.Error(), "slot ")
 	}
 	return "ERR " + text

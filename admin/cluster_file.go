@@ -163,7 +163,7 @@ const nodesFileLimit = 4 << 20
 
 // nodesFileOwner returns the ID on the file's "myself" line, or "" if there is none.
 func nodesFileOwner(text string) string {
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		if fields := strings.Fields(line); len(fields) > 2 && strings.HasPrefix(fields[2], "myself") {
 			return fields[0]
 		}

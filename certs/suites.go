@@ -23,7 +23,7 @@ var versions = []named{{"TLSv1", tls.VersionTLS10}, {"TLSv1.1", tls.VersionTLS11
 // protocols returns the lowest and the highest version in a value of tls-protocols.
 func protocols(value string) (first, last uint16, err error) {
 	asked := map[uint16]bool{}
-	for _, word := range strings.Fields(value) {
+	for word := range strings.FieldsSeq(value) {
 		i := slices.IndexFunc(versions, func(v named) bool { return strings.EqualFold(v.name, word) })
 		if i < 0 {
 			return 0, 0, errors.New("Invalid tls-protocols specified. Use a combination of 'TLSv1', 'TLSv1.1', 'TLSv1.2' and 'TLSv1.3'.")

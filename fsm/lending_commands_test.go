@@ -272,7 +272,7 @@ func TestWriteBacksAmongRegions(t *testing.T) {
 		for _, g := range c.shards {
 			regions[g.id].exchange(c.now)
 			for db := range 2 {
-				for _, name := range strings.Split("CHSZL", "") {
+				for name := range strings.SplitSeq("CHSZL", "") {
 					for _, p := range regions[g.id].all {
 						compareKey(t, []byte(history), p.leader, c.whole.lead, db, []byte(g.key(name)), c.now)
 					}

@@ -42,7 +42,7 @@ func TestReadsInSteps(t *testing.T) {
 	read := func(line string, lock sync.Locker) string {
 		u := &Unit{Reply: &resp.Writer{Proto: 2}, InSteps: lock != nil}
 		var args [][]byte
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			args = append(args, []byte(word))
 		}
 		for _, c := range Commands() {

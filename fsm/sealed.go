@@ -456,7 +456,7 @@ func (tr *Transfer) parseMoving(sealed, takings string) error {
 	} else if sealed != "" {
 		return bad(auxSealed, sealed)
 	}
-	for _, word := range strings.Fields(takings) {
+	for word := range strings.FieldsSeq(takings) {
 		ticket, rest, ok := strings.Cut(word, "=")
 		pieces, ranges, ok2 := strings.Cut(rest, ",")
 		n, err := strconv.ParseUint(pieces, 10, 64)

@@ -77,7 +77,7 @@ func TestScriptWantsKeysInTransaction(t *testing.T) {
 
 func writeOp(line string) Op {
 	var words [][]byte
-	for _, w := range strings.Fields(line) {
+	for w := range strings.FieldsSeq(line) {
 		words = append(words, []byte(w))
 	}
 	return Op{Cmd: findWrite(words), Args: words, Slot: 3300}

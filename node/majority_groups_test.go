@@ -88,7 +88,7 @@ func TestGroupWithoutMajority(t *testing.T) {
 		c.wait("they say that this is over", heard(over, 2))
 		reported := map[string]int{} // by node and group
 		for _, line := range regexp.MustCompile(`(n\d): `+warning+`.* groups=\[([\d, ]+)\]`).FindAllStringSubmatch(log, -1) {
-			for _, group := range strings.Split(line[2], ", ") {
+			for group := range strings.SplitSeq(line[2], ", ") {
 				reported[line[1]+" group "+group]++
 			}
 		}

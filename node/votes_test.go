@@ -37,7 +37,7 @@ func TestVotesMove(t *testing.T) {
 	} {
 		var have []raft.Server
 		nodes := map[string]*slots.Node{}
-		for _, text := range strings.Fields(c.nodes) {
+		for text := range strings.FieldsSeq(c.nodes) {
 			id := strings.TrimRight(text, "+!")
 			s := raft.Server{ID: raft.ServerID(id), Suffrage: raft.Nonvoter}
 			if strings.Contains(text, "+") {

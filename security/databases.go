@@ -30,7 +30,7 @@ func (d *databases) apply(rule string) (known bool, err error) {
 		*d = databases{limited: true}
 	case strings.HasPrefix(rule, "db="):
 		next := databases{limited: true}
-		for _, text := range strings.Split(rule[len("db="):], ",") {
+		for text := range strings.SplitSeq(rule[len("db="):], ",") {
 			n, err := strconv.ParseInt(text, 10, 64)
 			switch {
 			case errors.Is(err, strconv.ErrRange), err == nil && (n < 0 || n > math.MaxInt32):

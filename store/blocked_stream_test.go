@@ -37,7 +37,7 @@ func TestStreamWaiters(t *testing.T) {
 	do := func(w *fsm.Waiter, line string) string {
 		t.Helper()
 		o := fsm.Op{}
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			o.Args = append(o.Args, []byte(word))
 		}
 		o.Cmd = commandNamed(string(o.Args[0]))

@@ -30,7 +30,7 @@ func TestPushesToWaiters(t *testing.T) {
 
 	op := func(line string) fsm.Op {
 		o := fsm.Op{}
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			o.Args = append(o.Args, []byte(word))
 		}
 		o.Cmd = commandNamed(string(o.Args[0]))

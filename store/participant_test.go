@@ -57,7 +57,7 @@ func keyOf(g *Group, name string) string {
 
 func opOf(line string) fsm.Op {
 	o := fsm.Op{Slot: -1}
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		o.Args = append(o.Args, []byte(word))
 	}
 	o.Cmd = commandNamed(string(o.Args[0])).For(o.Args)

@@ -163,7 +163,7 @@ func (p *helpPage) examples(text string) {
 			continue
 		}
 		var parts []string
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			last := len(parts) - 1
 			if last < 0 || startsPart(parts[last], word) {
 				parts = append(parts, word)

@@ -79,7 +79,7 @@ func TestRefusalOrder(t *testing.T) {
 		set(c.st)
 		k := dial(t, addr)
 		reply := ""
-		for _, line := range strings.Split(c.send, "\n") {
+		for line := range strings.SplitSeq(c.send, "\n") {
 			k.send(line)
 			reply = k.one()
 		}
@@ -102,7 +102,7 @@ func TestRefusalOrder(t *testing.T) {
 	} {
 		set(state{})
 		k := dial(t, addr)
-		for _, line := range strings.Split("WATCH k\nMULTI\n"+c.queued, "\n") {
+		for line := range strings.SplitSeq("WATCH k\nMULTI\n"+c.queued, "\n") {
 			k.send(line)
 			k.one()
 		}

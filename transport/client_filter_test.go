@@ -37,7 +37,7 @@ func TestClientFilters(t *testing.T) {
 			return fmt.Sprint(reply)
 		}
 		var names []string
-		for _, line := range strings.Split(strings.TrimSpace(text), "\n") {
+		for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
 			if _, name, ok := strings.Cut(line, " name="); ok {
 				name, _, _ = strings.Cut(name, " ")
 				names = append(names, name)

@@ -27,7 +27,6 @@ func (a *Archive) servesNothing(ctx context.Context, g *group) (ended bool, err 
 		ended, from = slots != nil && *slots == fsm.SlotSet{}, f.Index
 		break
 	}
-	var gap *Gap
 	err = a.walk(ctx, g, from+1, endless, func(r archive.Record) error {
 		if r.At != 0 {
 			return nil
@@ -38,7 +37,7 @@ func (a *Archive) servesNothing(ctx context.Context, g *group) (ended bool, err 
 		}
 		return err
 	})
-	if errors.As(err, &gap) { // The log continues after the gap, so the shard may own slots.
+	if _, ok := errors.AsType[*Gap](err); ok { // The log continues after the gap, so the shard may own slots.
 		return false, nil
 	}
 	return ended, err

@@ -299,7 +299,7 @@ func FuzzQuery(f *testing.F) {
 func FuzzDefinition(f *testing.F) {
 	f.Add(sampleDefinition, "1")
 	f.Add("ON JSON FILTER @t=='x' LANGUAGE_FIELD $.t STOPWORDS 1 x SCHEMA $..t AS t TAG SEPARATOR ; $.n GEO", "x")
-	for _, language := range strings.Fields("arabic finnish french german irish russian tamil turkish") {
+	for language := range strings.FieldsSeq("arabic finnish french german irish russian tamil turkish") {
 		f.Add("LANGUAGE "+language+" SCHEMA t TEXT", "kitaplarımız читающими والمكتبات புத்தகங்கள் größten")
 	}
 	x := sample(f)

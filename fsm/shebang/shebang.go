@@ -33,7 +33,7 @@ func Script(body string) (flags Flags, skip int, problem string) {
 		if list == "" {
 			continue
 		}
-		for _, name := range strings.Split(list, ",") {
+		for name := range strings.SplitSeq(list, ",") {
 			flag, ok := FlagNamed(name)
 			if !ok {
 				return 0, 0, "Unexpected flag in script shebang: " + name

@@ -49,7 +49,7 @@ func TestTable(t *testing.T) {
 	}
 	known := 0
 	for _, g := range groups {
-		for _, name := range strings.Fields(g.rights) {
+		for name := range strings.FieldsSeq(g.rights) {
 			known++
 			for _, m := range Managements {
 				if want := slices.Contains(strings.Fields(g.who), string(m)); m.May(Right(name)) != want || slices.Contains(m.Rights(), Right(name)) != want {

@@ -41,8 +41,7 @@ func (f *fake) Reachable(d *state.Database) []*state.Member { return []*state.Me
 const settings = `{"uris":["ldap://a"],"bind_dn":"cn=x","bind_pass":"s \"1\"","user_dn_query":{"base":"ou=a b","filter":"(uid=%u)"},"dn_group_attr":"memberOf"}`
 
 func problem(err error) string {
-	var p *state.Problem
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*state.Problem](err); ok {
 		return p.Code
 	}
 	if err != nil {

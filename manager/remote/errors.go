@@ -45,8 +45,7 @@ func (u *Unreached) Error() string { return u.err.Error() }
 func (u *Unreached) Unwrap() error { return u.err }
 
 func (c *Client) unreached(err error) error {
-	var inner *url.Error
-	if errors.As(err, &inner) {
+	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err // the wrapper only repeats the address
 	}
 	var untrusted *tls.CertificateVerificationError

@@ -171,8 +171,7 @@ func (t *test) prove(ctx context.Context, r *Result, what string, encrypted bool
 	}
 	keys := cmp.Or(restored.Restore, &report.Restore{}).Restored
 	sentence := fmt.Sprintf("Restored %s%s: the checksums of all keys match (keys: %d).", what, asOf, keys)
-	var why notRestored
-	if errors.As(err, &why) {
+	if why, ok := errors.AsType[notRestored](err); ok {
 		r.FilesOnly = true
 		sentence = fmt.Sprintf("Checked only the files of %s, which are complete and match their checksums. It was not restored because %s.", what, why)
 		fmt.Fprintln(t.log, "checking only the files:", why)

@@ -145,7 +145,7 @@ func following(all []*command, words []string) []string {
 			continue
 		}
 		if len(words) < len(tokens) {
-			for _, word := range strings.Split(tokens[len(words)], "|") {
+			for word := range strings.SplitSeq(tokens[len(words)], "|") {
 				next[word] = !strings.HasPrefix(word, "<")
 			}
 			continue

@@ -24,8 +24,7 @@ func TestSettings(t *testing.T) {
 	ask := func(role access.Management, request, body, want string) {
 		t.Helper()
 		got, err := routetest.Ask(t, sso.Routes(c), c.State(), role, request, body)
-		var p *state.Problem
-		if errors.As(err, &p) {
+		if p, ok := errors.AsType[*state.Problem](err); ok {
 			got = p.Code
 		} else if err != nil {
 			got = err.Error()

@@ -173,8 +173,7 @@ func (d *DB) Renew(ctx context.Context, was, to *state.State) error {
 
 // notExecuted reports whether err proves that the command was not executed.
 func notExecuted(err error) bool {
-	var r redis.Error
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[redis.Error](err); ok {
 		return !strings.HasPrefix(r.Error(), "UNCERTAIN")
 	}
 	var op *net.OpError

@@ -99,8 +99,7 @@ func TestRoutes(t *testing.T) {
 		{access.Admin, "DELETE /v1/redis_acls/99", "", "redis_acl_not_exist"},
 	} {
 		answer, err := routetest.Ask(t, Routes(f), f.State(), test.role, test.request, test.body)
-		var p *state.Problem
-		if errors.As(err, &p) {
+		if p, ok := errors.AsType[*state.Problem](err); ok {
 			answer = p.Code + ": " + p.Text
 		} else if err != nil {
 			answer = err.Error()

@@ -168,7 +168,7 @@ func checkWatch(t *testing.T, at func(i int) *Coordinator, watch func(i int, w *
 					want = "*-1"
 				}
 				u := &fsm.Unit{Reply: &resp.Writer{Proto: 2}, Ops: []fsm.Op{{Watch: w, Slot: -1}}}
-				for _, line := range strings.Split(lines, ";") {
+				for line := range strings.SplitSeq(lines, ";") {
 					u.Ops[0].Tx = append(u.Ops[0].Tx, command(strings.Fields(line)...))
 				}
 				if err := at(i).Do(u); err != nil || readable(u.Reply.Buf) != want {

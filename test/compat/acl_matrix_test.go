@@ -187,7 +187,7 @@ func logged(entry wire.Reply) string {
 		switch words[i] {
 		case "age-seconds", "entry-id", "timestamp-created", "timestamp-last-updated":
 		case "client-info":
-			for _, field := range strings.Fields(words[i+1]) {
+			for field := range strings.FieldsSeq(words[i+1]) {
 				name, _, _ := strings.Cut(field, "=")
 				if slices.Contains([]string{"multi", "cmd"}, name) {
 					out = append(out, field)

@@ -92,7 +92,7 @@ func readMatrix(t *testing.T) map[string]map[string]string {
 	}
 	all, text := map[string]map[string]string{}, ""
 	var cells map[string]string
-	for _, line := range strings.Split(string(file), "\n") {
+	for line := range strings.SplitSeq(string(file), "\n") {
 		switch {
 		case line == "" || strings.HasPrefix(line, "# "):
 		case strings.HasPrefix(line, "> "):

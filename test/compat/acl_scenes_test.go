@@ -44,7 +44,7 @@ func readScenes(t *testing.T) (lines []*sceneLine) {
 		t.Fatal(err)
 	}
 	differs := false
-	for _, line := range strings.Split(strings.TrimRight(string(file), "\n"), "\n") {
+	for line := range strings.SplitSeq(strings.TrimRight(string(file), "\n"), "\n") {
 		if reply, ok := strings.CutPrefix(line, "\t"); ok {
 			lines[len(lines)-1].reply = reply
 			continue

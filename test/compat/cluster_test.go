@@ -108,7 +108,7 @@ func shown(what string, r wire.Reply) string {
 	switch what {
 	case "CLUSTER NODES":
 		var lines []string
-		for _, l := range strings.Split(strings.TrimSuffix(string(r.Str), "\n"), "\n") {
+		for l := range strings.SplitSeq(strings.TrimSuffix(string(r.Str), "\n"), "\n") {
 			lines = append(lines, nodeLine(l))
 		}
 		return strings.Join(lines, "\n")
@@ -120,7 +120,7 @@ func shown(what string, r wire.Reply) string {
 		return "list of\n" + strings.Join(lines, "\n")
 	case "CLUSTER INFO":
 		var lines []string
-		for _, l := range strings.Split(string(r.Str), "\r\n") {
+		for l := range strings.SplitSeq(string(r.Str), "\r\n") {
 			name, value, _ := strings.Cut(l, ":")
 			switch {
 			case strings.HasPrefix(name, "quorate_"), strings.HasPrefix(name, "cluster_stats_messages_") && strings.Count(name, "_") > 3:
@@ -169,7 +169,7 @@ func shown(what string, r wire.Reply) string {
 		return strings.Join(r.Strings(), "\n")
 	case "INFO REPLICATION", "INFO KEYSPACE", "INFO CLUSTER":
 		var lines []string
-		for _, l := range strings.Split(string(r.Str), "\r\n") {
+		for l := range strings.SplitSeq(string(r.Str), "\r\n") {
 			name, _, _ := strings.Cut(l, ":")
 			if strings.HasPrefix(name, "master_") && strings.Contains(string(r.Str), "role:master") {
 				continue // here a master may follow other groups
@@ -299,7 +299,7 @@ func settled(line string) bool {
 // run sends lines of the form "node> command" to both. A line that ends in "!" and a reason gets another reply on purpose.
 func (p *clusterPair) run(t *testing.T, script string) {
 	t.Helper()
-	for _, line := range strings.Split(script, "\n") {
+	for line := range strings.SplitSeq(script, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
@@ -337,7 +337,7 @@ func describes(line string) bool {
 func lacking(ours, theirs string) (all []string) {
 	have := strings.Split(ours, "\n")
 	without := !strings.Contains(strings.ToLower(ours), "failover")
-	for _, l := range strings.Split(theirs, "\n") {
+	for l := range strings.SplitSeq(theirs, "\n") {
 		of := strings.Contains(strings.ToLower(l), "failover") || strings.Contains(l, "Promote current replica")
 		if !slices.Contains(have, l) && !(of && without) {
 			all = append(all, l)
@@ -365,7 +365,7 @@ func (s *clusterSide) nodesFile(t *testing.T, node int) string {
 		t.Fatal(err)
 	}
 	var lines []string
-	for _, l := range strings.Split(strings.TrimSuffix(string(b), "\n"), "\n") {
+	for l := range strings.SplitSeq(strings.TrimSuffix(string(b), "\n"), "\n") {
 		if f := strings.Fields(l); len(f) == 5 && f[0] == "vars" {
 			f[2], f[4] = "n", "n"
 			lines = append(lines, strings.Join(f, " "))

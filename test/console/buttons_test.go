@@ -26,7 +26,7 @@ func (b *browser) buttons(all []*machine, secret string) {
 func (b *browser) noted(m *machine, types string) {
 	b.t.Helper()
 	log := b.ask(m, http.MethodGet, "/v1/logs?limit=10000", "")
-	for _, one := range strings.Fields(types) {
+	for one := range strings.FieldsSeq(types) {
 		if !strings.Contains(log, strconv.Quote(one)) {
 			b.t.Errorf("nothing in the log is a %s", one)
 		}

@@ -21,7 +21,7 @@ func (w *world) refuses(c *redis.Client, line string) {
 }
 
 func words(line string) (all []any) {
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		all = append(all, word)
 	}
 	return all

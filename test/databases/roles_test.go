@@ -27,8 +27,7 @@ func (p *people) do(at int, who, secret, method, path string, in any) (int, stri
 	p.t.Helper()
 	var out any
 	err := p.api.askAs(p.ctx, who, secret, p.machines[at].address, method, path, in, &out)
-	var r *refusal
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.status, r.Code, nil
 	}
 	p.must(err)

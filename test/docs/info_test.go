@@ -35,7 +35,7 @@ type comment struct {
 // the comment behind the call of fields.add, or above it. It is read from the source because many are shown at times only.
 func infoFields(t *testing.T) (own []infoField) {
 	redis := map[string]bool{}
-	for _, name := range strings.Fields(read(t, "test/docs/"+redisInfo)) {
+	for name := range strings.FieldsSeq(read(t, "test/docs/"+redisInfo)) {
 		redis[name] = true
 	}
 	src := readInfoSource(t)

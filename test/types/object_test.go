@@ -242,9 +242,8 @@ func checkLevel(t *testing.T, v *value) {
 	}
 	v.put(t, m, v.key)
 
-	var needed *rules.NeededError
 	_, err := newMachine(t).Load(bytes.NewReader(file), m.now, false, fsm.Options{Level: level - 1})
-	if !errors.As(err, &needed) {
+	if _, ok := errors.AsType[*rules.NeededError](err); !ok {
 		t.Errorf("loading a file below the type's level: got %v, want a NeededError", err)
 	}
 	m = newMachine(t)

@@ -15,8 +15,7 @@ import (
 // integer. An error reply is a Refusal.
 func (a Access) Ask(ctx context.Context, addr string, args ...string) (string, error) {
 	text, err := a.ask(ctx, addr, args)
-	var refused refusal
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[refusal](err); ok {
 		return "", &Refusal{Addr: addr, Text: refused.text}
 	}
 	return text, err

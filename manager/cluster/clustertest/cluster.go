@@ -4,6 +4,7 @@ package clustertest
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -59,8 +60,8 @@ func (c *Cluster) Happened(t testing.TB) (types []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := len(events) - 1; i >= 0; i-- {
-		types = append(types, events[i].Type)
+	for _, event := range slices.Backward(events) {
+		types = append(types, event.Type)
 	}
 	return types
 }

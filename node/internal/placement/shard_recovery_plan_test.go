@@ -41,7 +41,7 @@ func TestLostGroup(t *testing.T) {
 		{"none is left", []copyReport{has("n2", 0, 0)}, "n2 n3 n4", "", "", 3},
 	} {
 		left := copiesLeft{map[uint32][]copyReport{1: x.copies}, map[string]bool{}}
-		for _, id := range strings.Fields(x.answered) {
+		for id := range strings.FieldsSeq(x.answered) {
 			left.answered[id] = true
 		}
 		l := lostGroup(m, m.Groups[1], left)

@@ -198,7 +198,7 @@ func (g *generator) spoil(c command, request []string) []string {
 func (g *generator) expand(template string) (out []string) {
 	addr := pick(g, g.addrs)
 	host, port, _ := net.SplitHostPort(addr)
-	for _, word := range strings.Fields(template) {
+	for word := range strings.FieldsSeq(template) {
 		values, isPlaceholder := map[string][]string{
 			"{addr}": {addr}, "{host}": {host}, "{port}": {port}, "{hostport}": {host, port},
 			"{node}": {pick(g, g.nodes)}, "{key}": {g.key()}, "{empty}": {""},

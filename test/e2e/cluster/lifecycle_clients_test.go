@@ -75,8 +75,7 @@ func (attempts) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 
 // hadNoEffect reports whether an error says that the command had no effect.
 func hadNoEffect(err error) bool {
-	var reply redis.Error
-	if errors.As(err, &reply) {
+	if reply, ok := errors.AsType[redis.Error](err); ok {
 		return !strings.HasPrefix(reply.Error(), "UNCERTAIN")
 	}
 	var op *net.OpError

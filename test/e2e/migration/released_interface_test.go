@@ -69,7 +69,7 @@ func offered(t *testing.T, program string) []string {
 	for _, tool := range []string{"backup", "restore", "verify", "log dump", "log export", "log migrate"} {
 		out, _ := exec.Command(program, append(strings.Fields(tool), "--help")...).CombinedOutput() // some end with an error status
 		for line := range strings.Lines(string(out)) {
-			for _, name := range strings.Fields(strings.ReplaceAll(optionNames.FindString(line), ",", " ")) {
+			for name := range strings.FieldsSeq(strings.ReplaceAll(optionNames.FindString(line), ",", " ")) {
 				add("option", tool, name)
 			}
 		}

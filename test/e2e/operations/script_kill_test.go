@@ -190,8 +190,8 @@ func killScripts(t *testing.T, run scriptRun, commands, keyForms []string) {
 // kill starts the script, kills it as soon as it runs, and checks both replies.
 func (s scriptRun) kill(t *testing.T) error {
 	kind, body := "SCRIPT", endlessScript
-	if strings.HasPrefix(s.command, "FCALL") {
-		kind, body = "FUNCTION", "spin"+strings.ToLower(strings.TrimPrefix(s.command, "FCALL"))
+	if after, ok := strings.CutPrefix(s.command, "FCALL"); ok {
+		kind, body = "FUNCTION", "spin"+strings.ToLower(after)
 	}
 	conn, err := wire.Dial(t.Context(), s.runAt, e2e.Timeout)
 	e2e.Must(t, err)

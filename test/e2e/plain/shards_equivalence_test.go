@@ -281,7 +281,7 @@ func compareConversation(t *testing.T, text string, sharded, plain, redis *harne
 		}()
 		s.line(t, "z: FLUSHALL ; SCRIPT FLUSH ; FUNCTION FLUSH")
 	}
-	for _, line := range strings.Split(strings.TrimSpace(text), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
 		var replies [3][]string
 		for i, s := range servers {
 			replies[i] = s.line(t, line)

@@ -70,7 +70,7 @@ func moduleCategories(first int) (lines string) {
 // withoutBlanks removes empty lines and trailing spaces.
 func withoutBlanks(text string) string {
 	var out []string
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		if line = strings.TrimRight(line, " "); line != "" {
 			out = append(out, line)
 		}

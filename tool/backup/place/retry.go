@@ -67,8 +67,7 @@ func (p *Place) pathError(op, name string, err error) error {
 
 // withoutURL removes the URL, which may contain secrets, from an error of net/http.
 func withoutURL(err error) error {
-	var u *url.Error
-	if errors.As(err, &u) {
+	if u, ok := errors.AsType[*url.Error](err); ok {
 		return u.Err
 	}
 	return err

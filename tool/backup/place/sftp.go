@@ -282,8 +282,7 @@ func (u *remoteFile) put(ctx context.Context, p piece) error {
 // explainDiskFull adds the cause to err if the server's disk is full, which SFTP reports only as a
 // generic failure.
 func (u *remoteFile) explainDiskFull(on *session, err error) error {
-	var status *sftp.StatusError
-	if !errors.As(err, &status) {
+	if _, ok := errors.AsType[*sftp.StatusError](err); !ok {
 		return err
 	}
 	if _, known := on.HasExtension("statvfs@openssh.com"); known {

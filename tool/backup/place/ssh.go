@@ -169,8 +169,7 @@ func (l *login) connect(ctx context.Context, timeout time.Duration) (*session, e
 		return s, nil
 	}
 	tcp.Close()
-	var host refusedHost
-	if errors.As(err, &host) {
+	if host, ok := errors.AsType[refusedHost](err); ok {
 		return nil, host
 	}
 	if strings.Contains(err.Error(), "unable to authenticate") {
