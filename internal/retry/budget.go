@@ -58,3 +58,10 @@ func (b *Budget) Refill() {
 	defer b.mu.Unlock()
 	b.spent = 0
 }
+
+// Exhaust makes the next failure end the request.
+func (b *Budget) Exhaust() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.spent = BudgetTime
+}

@@ -1,11 +1,13 @@
 package lending
 
 import (
+	"errors"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -40,6 +42,7 @@ type blocked struct {
 	wake       chan struct{} // capacity 1: a shard has lost the watch, or the command would fail
 	turn       chan string   // capacity 1: it is the command's turn at this key
 	endRequest chan fsm.End  // capacity 1: the session wants to end the wait
+	retries    retry.Budget  // of the next pop; a request to end the wait exhausts it
 }
 
 // blockedRecheck is how often a command renews its places, because a node that considers this one
@@ -79,6 +82,9 @@ func (l *Coordinator) block(s *operation) error {
 
 // serveNow runs a blocking command without blocking, and appends its reply unless it finds nothing.
 func (l *Coordinator) serveNow(s *operation, to *resp.Writer) (served bool, err error) {
+	if s.Abandoned != nil && s.Abandoned() { // An election may have delayed the look at the keys.
+		return false, store.ErrAbandoned
+	}
 	s.Waiter, s.Reply = nil, to.Derive() // The reply is needed even if the client discards it.
 	if err := l.run(s); err != nil || isNull(s.Reply.Buf) {
 		return false, err
@@ -179,12 +185,19 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked, a
 	}
 	w.SetArgs(what.Op.Args)
 	left := max(what.Timeout-time.Since(arrived).Milliseconds(), min(what.Timeout, 1)) // 0 means no limit.
-	w.Elsewhere(int(hashslot.Of(what.Keys[0])), left, func(e fsm.End) { offer(b.endRequest, e) })
+	w.Elsewhere(int(hashslot.Of(what.Keys[0])), left, b.end)
 	// Owned by Node. It stops when the command was served, its session ends the wait, or n.Stopping() closes; Close waits.
 	if !l.n.Spawn(b.run) {
 		b.leave()
 		w.Finish(fsm.Failed, nil, 0, store.ErrClosed)
 	}
+}
+
+// end asks run to end the wait. A pop that is in progress still completes, but is not sent again: after
+// an election, its client may have given up, and the element would be lost.
+func (b *blocked) end(e fsm.End) {
+	offer(b.endRequest, e)
+	b.retries.Exhaust()
 }
 
 // call implements fsm.Place.Turn. It is dropped if a turn at another key is pending.
@@ -202,13 +215,15 @@ func (b *blocked) run() {
 	defer b.leave()
 	for {
 		op, e, err := b.await()
-		u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: b.reply.Derive(), Client: b.client}
+		u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: b.reply.Derive(), Client: b.client, Budget: &b.retries}
 		if e == fsm.Waiting && err == nil {
 			if err = b.l.run(&operation{Unit: u}); err == nil && isNull(u.Reply.Buf) {
 				continue
 			}
 		}
-		switch {
+		switch ending := e != fsm.Waiting || len(b.endRequest) > 0; {
+		case ending && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum)):
+			b.waiter.Finish(fsm.Deposed, nil, 0, nil) // Finish reports the requested end.
 		case err != nil:
 			b.waiter.Finish(fsm.Failed, nil, 0, err)
 		case e != fsm.Waiting:
@@ -230,6 +245,7 @@ func (b *blocked) await() (op fsm.Op, e fsm.End, err error) {
 	e, err = b.awaitLegacy()
 	for op.Cmd == nil && e == fsm.Waiting && err == nil {
 		op, e, err = b.round()
+		b.retries.Refill() // This precedes the check below, so it cannot undo a request.
 		if b.linedUp = false; len(b.endRequest) > 0 { // Do not take an element for a client that has left.
 			e = <-b.endRequest
 		}

@@ -272,3 +272,47 @@ func TestAbandonedWaitExpires(t *testing.T) {
 		}
 	})
 }
+
+// TestNoPopForClientThatLeft lets a client give up while its command still reads the keys.
+func TestNoPopForClientThatLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFake(t, 3, 3)
+		l := c.nodes[0].l
+		run(l, "RPUSH b job")
+		for _, line := range []string{"BRPOP a b c 2", "BLMOVE b a LEFT LEFT 2"} {
+			err := l.Do(&fsm.Unit{Ops: []fsm.Op{command(strings.Fields(line)...)}, Reply: &resp.Writer{Proto: 2},
+				Waiter: &fsm.Waiter{}, Abandoned: func() bool { return true }})
+			if left := run(l, "LLEN b"); !errors.Is(err, store.ErrAbandoned) || left != ":1" {
+				t.Errorf("%s: the error is %v, and the list's length is %s", line, err, left)
+			}
+		}
+	})
+}
+
+// TestNoPopAfterEndOfWait ends a wait whose turn has come, while its shard has no primary. The pop must
+// not run after the election, because its client may have given up by then.
+func TestNoPopAfterEndOfWait(t *testing.T) {
+	for _, end := range []fsm.End{fsm.TimedOut, fsm.Left, fsm.Unblocked} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newFake(t, 3, 3)
+			l := c.nodes[0].l
+			w := await(l, "BRPOP a b c 2")
+			for _, g := range c.groups {
+				g.slow = time.Second
+			}
+			run(l, "RPUSH b job")
+			synctest.Wait()
+			for _, g := range c.groups {
+				g.lead(nil)
+			}
+			w.End(end)
+			time.Sleep(3 * time.Second)
+			for i, g := range c.groups {
+				g.lead(c.nodes[i])
+			}
+			if got, left := w.result(), run(l, "LLEN b"); got != fmt.Sprint(end, "  <nil>") || left != ":1" {
+				t.Errorf("after %v, the result is %q, and the list's length is %s", end, got, left)
+			}
+		})
+	}
+}
