@@ -83,7 +83,12 @@ func TestAgents(t *testing.T) {
 	get("/v1/nodes", &nodes)
 	get("/v1/bdbs", &bdbs)
 	get("/v1/logs"+since, &events)
-	get("/v1/bdbs/stats/last", &stats)
+	w.until("the database has its first sample", func() error {
+		if get("/v1/bdbs/stats/last", &stats); stats[1]["total_req"] == nil {
+			return fmt.Errorf("its metrics are %v", stats[1])
+		}
+		return nil
+	})
 	if cluster.Name == "" || license.ShardsLimit == 0 || license.ExpirationDate.Before(time.Now()) || len(nodes) != 1 || nodes[0].Status != "active" || nodes[0].Cores == 0 ||
 		len(bdbs) != 1 || len(bdbs[0].Endpoints[0].Addr) != 1 || len(events) == 0 {
 		t.Errorf("%+v %+v %+v %+v %+v", cluster, license, nodes, bdbs, events)
