@@ -218,6 +218,8 @@ func (g *Generator) tame(args []string) []string {
 		for i := 2; i < len(args); i++ {
 			if n, err := strconv.ParseInt(args[i], 10, 64); err == nil && n > 10_000 && n < 1<<32 {
 				args[i] = "301"
+			} else if err == nil && n < -1<<62 && slices.ContainsFunc(args, isSaturation) {
+				args[i] = "-301" // Redis overflows, and saturates at the upper limit.
 			}
 		}
 	case "EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "FCALL", "FCALL_RO": // a NaN prints with another sign
@@ -259,3 +261,5 @@ func (g *Generator) casing(w string) string {
 	}
 	return w
 }
+
+func isSaturation(arg string) bool { return strings.EqualFold(arg, "SAT") }

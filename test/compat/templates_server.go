@@ -94,6 +94,11 @@ func tameServer(args []string) []string {
 		if n, ok := number(3); ok && n > 0 && n < nobody {
 			args[3] = "0"
 		}
+		for i := 4; i < len(args); i++ { // Like Valkey, Quorate takes several IDs.
+			if _, ok := number(i); ok && word(2) == "ID" {
+				args[i] = "x"
+			}
+		}
 	case "CLIENT TRACKING":
 		if word(2) == "ON" && (len(args) != 5 || word(3) == "REDIRECT" && args[4] != "x") {
 			return []string{args[0], args[1], args[2], "REDIRECT", strconv.FormatInt(nobody, 10)}

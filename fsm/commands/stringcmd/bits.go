@@ -57,7 +57,8 @@ var bitCommands = []*call.Command{
 		Group: "bitmap", Since: "3.2.0", Complexity: "O(1) for each subcommand",
 		Syntax:  "key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset value | INCRBY encoding offset increment> ...]",
 		Summary: "Reads, sets and increments integers of any width within the string at a key.",
-		Differs: "A call that only extends the string counts as a modification for `WATCH`.",
+		Differs: "A call that only extends the string counts as a modification for `WATCH`. " +
+			"With `OVERFLOW SAT`, setting a signed field to a value near -2^63 stores its lowest value, whereas Redis stores its highest.",
 	}},
 	{Read: bitfieldRO, Spec: command.Spec{
 		Name: "BITFIELD_RO", Arity: -2, Flags: command.ReadOnly | command.Fast, ACL: command.Bitmap,
