@@ -245,7 +245,7 @@ func (b *blocked) await() (op fsm.Op, e fsm.End, err error) {
 	e, err = b.awaitLegacy()
 	for op.Cmd == nil && e == fsm.Waiting && err == nil {
 		op, e, err = b.round()
-		b.retries.Refill() // This precedes the check below, so it cannot undo a request.
+		b.retries.Refill()                            // This precedes the check below, so it cannot undo a request.
 		if b.linedUp = false; len(b.endRequest) > 0 { // Do not take an element for a client that has left.
 			e = <-b.endRequest
 		}
