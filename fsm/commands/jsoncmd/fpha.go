@@ -81,8 +81,18 @@ func (f *floatFormat) round(x float64, b *jsonpath.Budget) jsondoc.Value {
 	switch x = math.Ldexp(math.RoundToEven(math.Ldexp(x, -unit)), unit); {
 	case math.Abs(x) > f.largest:
 		b.Fail(errors.New("value out of range for " + f.name))
-	case f.largest <= math.MaxFloat32: // Keep only the digits that identify a float32.
-		x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'e', -1, 32), 64)
+	case f.largest <= math.MaxFloat32:
+		x = shortest32(x)
 	}
 	return jsondoc.NewFloat(x)
+}
+
+// shortest32 keeps only the digits that identify a float32. 2^-12 lies halfway between two such numbers.
+// Logs were written with the higher one, but since Go 1.27, package strconv chooses the lower.
+func shortest32(x float64) float64 {
+	if math.Abs(x) == 0x1p-12 {
+		return math.Copysign(0.00024414063, x)
+	}
+	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'e', -1, 32), 64)
+	return x
 }

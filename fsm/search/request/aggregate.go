@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm/search/options"
 	"github.com/quorate/quorate/fsm/search/pipeline"
 	"github.com/quorate/quorate/fsm/search/schema"
+	"github.com/quorate/quorate/fsm/search/text"
 )
 
 // This file turns the arguments of FT.AGGREGATE into a plan: the columns of the rows, and the steps
@@ -198,7 +199,7 @@ func (p *aggregateParser) readGroup() {
 		if p.Accept("AS") {
 			r.name = p.Text()
 		} else { // Clients rely on Redis's default name.
-			r.name = strings.ToLower("__generated_alias" + r.function + strings.ReplaceAll(strings.Join(r.args, ","), "@", ""))
+			r.name = text.Lower("__generated_alias" + r.function + strings.ReplaceAll(strings.Join(r.args, ","), "@", ""))
 		}
 		reductions = append(reductions, r)
 	}
