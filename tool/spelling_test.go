@@ -86,7 +86,7 @@ func TestUsageErrors(t *testing.T) {
 		"manager database --jsno list":                    `did you mean "--json"?`,
 		"backup -form x":                                  `unknown option -form; did you mean "--from"?`,
 		"backup --to x -h":                                "-h needs a value",
-		"backup -p many":                                  `invalid value "many" for --port: expected a number`,
+		"backup -p many":                                  `invalid value "many" for --port: must be an integer`,
 		"cluster replace a":                               "missing argument NEW",
 		"backup --pasword=hush":                           "unknown option --pasword",
 		"backup -ahush":                                   "put a space before its value",

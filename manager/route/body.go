@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -73,17 +72,9 @@ func decodeError(body []byte, err error) error {
 	case len(bytes.TrimSpace(body)) == 0:
 		return Bad(errors.New(text + ": the body is empty"))
 	case errors.As(err, &kind) && kind.Field != "":
-		return Bad(fmt.Errorf("%s: %s must not be a JSON %s", text, jsonPath(body, kind.Field), kind.Value))
+		return Bad(fmt.Errorf("%s: %s must not be a JSON %s", text, kind.Field, kind.Value))
 	case errors.As(err, &kind):
 		return Bad(fmt.Errorf("%s: expected an object, got a JSON %s", text, kind.Value))
 	}
 	return Bad(fmt.Errorf("%s: %s", text, strings.TrimPrefix(err.Error(), "json: ")))
-}
-
-// jsonPath returns a field's path as it appears in the request, without the names of embedded
-// structs that package json adds.
-func jsonPath(body []byte, path string) string {
-	return strings.Join(slices.DeleteFunc(strings.Split(path, "."), func(part string) bool {
-		return !bytes.Contains(body, []byte(`"`+part+`"`))
-	}), ".")
 }
