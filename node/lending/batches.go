@@ -358,7 +358,7 @@ func unitsOf(members []*member) []*fsm.Unit {
 // connected returns the members whose clients are still connected, and fails the others.
 func (b *batch) connected() (members []*member) {
 	for _, m := range b.members {
-		if m.s.Abandoned != nil && m.s.Abandoned() {
+		if abandoned(m.s.Unit) {
 			m.err = store.ErrAbandoned
 		} else {
 			members = append(members, m)

@@ -74,15 +74,18 @@ func (l *Coordinator) block(s *operation) error {
 			}
 		}
 		if what != nil {
-			l.beginWait(u, w, what, arrived)
-			return nil
+			return l.beginWait(u, w, what, arrived)
 		}
 	}
 }
 
+// abandoned reports whether the client has left. An election can delay any look at the keys, and the
+// session reads from its connection again only when the command has begun to wait.
+func abandoned(u *fsm.Unit) bool { return u.Abandoned != nil && u.Abandoned() }
+
 // serveNow runs a blocking command without blocking, and appends its reply unless it finds nothing.
 func (l *Coordinator) serveNow(s *operation, to *resp.Writer) (served bool, err error) {
-	if s.Abandoned != nil && s.Abandoned() { // An election may have delayed the look at the keys.
+	if abandoned(s.Unit) {
 		return false, store.ErrAbandoned
 	}
 	s.Waiter, s.Reply = nil, to.Derive() // The reply is needed even if the client discards it.
@@ -171,7 +174,7 @@ func offer[T any](c chan<- T, v T) {
 	}
 }
 
-func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked, arrived time.Time) {
+func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked, arrived time.Time) error {
 	b := &blocked{l: l, waiter: w, what: what, reply: u.Reply.Derive(), client: u.Client,
 		wake: make(chan struct{}, 1), turn: make(chan string, 1), endRequest: make(chan fsm.End, 1)}
 	what.Op.Before = w.Before
@@ -183,6 +186,10 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked, a
 	} else {
 		b.enterLegacy()
 	}
+	if abandoned(u) {
+		b.leave()
+		return store.ErrAbandoned
+	}
 	w.SetArgs(what.Op.Args)
 	left := max(what.Timeout-time.Since(arrived).Milliseconds(), min(what.Timeout, 1)) // 0 means no limit.
 	w.Elsewhere(int(hashslot.Of(what.Keys[0])), left, b.end)
@@ -191,6 +198,7 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked, a
 		b.leave()
 		w.Finish(fsm.Failed, nil, 0, store.ErrClosed)
 	}
+	return nil
 }
 
 // end asks run to end the wait. A pop that is in progress still completes, but is not sent again: after

@@ -286,6 +286,14 @@ func TestNoPopForClientThatLeft(t *testing.T) {
 				t.Errorf("%s: the error is %v, and the list's length is %s", line, err, left)
 			}
 		}
+		// A place in the queue would get its turn before the session has read the end of the connection.
+		err := l.Do(&fsm.Unit{Ops: []fsm.Op{command("BRPOP", "a", "c", "2")}, Reply: &resp.Writer{Proto: 2},
+			Waiter: &fsm.Waiter{Wake: func() {}}, Abandoned: func() bool { return true }})
+		next := await(l, "BRPOP a c 0")
+		run(l, "RPUSH c later")
+		if got := next.result(); !errors.Is(err, store.ErrAbandoned) || !strings.Contains(got, "later") {
+			t.Errorf("with empty lists, the error is %v, and the next client gets %q", err, got)
+		}
 	})
 }
 

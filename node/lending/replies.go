@@ -219,7 +219,7 @@ func (r *writeBackReceipt) replies() (replies []byte, ok bool) {
 
 // abandoned reports whether the clients of all members have disconnected.
 func (in *inbox) abandoned() bool {
-	return !slices.ContainsFunc(in.units, func(u *fsm.Unit) bool { return u.Abandoned == nil || !u.Abandoned() })
+	return !slices.ContainsFunc(in.units, func(u *fsm.Unit) bool { return !abandoned(u) })
 }
 
 // completionContext limits the wait for a completion that should already be on its way. Replies may
