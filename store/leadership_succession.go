@@ -93,7 +93,8 @@ func (r *Replica) leaderless(term uint64) bool {
 // successors returns the other voters except gone, and this replica's rank in the order of
 // campaigning, or -1 if it is not a voter. Longer logs rank first, because the leader's last entry
 // may have reached only some voters, and they refuse candidates without it. Among equal logs, the
-// preferred successor ranks first and a witness last, to avoid another leadership transfer.
+// preferred successor ranks first and a witness last, to avoid another leadership transfer. A replica
+// that is still applying its log ranks after all others.
 func (r *Replica) successors(ctx context.Context, gone raft.ServerID) (others []raft.Server, rank int) {
 	votes, before := false, map[raft.ServerID]bool{} // before breaks ties between equal logs.
 	self := r.claim(r.id)
@@ -127,6 +128,9 @@ func (r *Replica) successors(ctx context.Context, gone raft.ServerID) (others []
 		if <-first {
 			rank++
 		}
+	}
+	if r.Lag() > catchUpTime { // As the leader, it would first have to apply the log.
+		rank += len(others) + 1
 	}
 	return others, rank
 }

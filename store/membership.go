@@ -1,18 +1,15 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/raftaccess"
-	"github.com/quorate/quorate/internal/retry"
 )
 
 // members returns the latest configuration, committed or not, which nobody may change.
@@ -129,88 +126,4 @@ func statusOf(ctx context.Context, t Transport, id raft.ServerID, addr raft.Serv
 	case <-ctx.Done():
 		return Status{}, ctx.Err()
 	}
-}
-
-// Transfer hands leadership to another replica, if that one has caught up.
-// Commands that come meanwhile are refused with ErrNotLeader.
-func (r *Replica) Transfer(ctx context.Context, id, addr string) error {
-	if err := r.caughtUp(ctx, id, addr); err != nil {
-		return err
-	}
-	if r.opt.PrepareTransfer != nil && r.Leading() {
-		done := r.opt.PrepareTransfer(ctx)
-		defer func() { done(!r.Leading()) }()
-	}
-	defer r.giveUpLease()()
-	r.timers.allowTransfer(r.distanceTo(raft.ServerID(id), raft.ServerAddress(addr)))
-	err := r.within(ctx, func() error {
-		return r.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(addr)).Error()
-	})
-	if err != nil && !errors.Is(err, raft.ErrLeadershipTransferInProgress) && !errors.Is(err, raft.ErrEnqueueTimeout) {
-		raftaccess.SetTransferInProgress(r.raft, false) // those two are about another transfer
-		for r.awaitsSuccessor() && retry.SleepOrStop(ctx, r.stop, askAgain) {
-			if !r.Leading() {
-				return nil
-			}
-		}
-	}
-	return err
-}
-
-// HandOver gives leadership to a caught-up voter, the one that has applied most of the log: the last act before a node
-// leaves. It is nil if this replica doesn't lead or there are no others that could. The
-// error is ErrNobodyThere if none of them answered.
-func (r *Replica) HandOver(ctx context.Context) error {
-	if !r.Leading() {
-		return nil
-	}
-	others, _ := r.voters()
-	others = slices.DeleteFunc(others, func(s raft.Server) bool { return !r.serves(s) })
-	var errs []error
-	var absent error
-	for _, s := range r.byApplied(ctx, others) {
-		err := r.Transfer(ctx, string(s.ID), string(s.Address))
-		if err == nil {
-			return nil
-		}
-		if !errors.Is(err, ErrNobodyThere) {
-			errs = append(errs, err)
-		} else {
-			absent = err
-		}
-	}
-	if len(errs) == 0 {
-		return absent
-	}
-	return errors.Join(errs...)
-}
-
-// byApplied puts members in the order in which they could serve: a node that has just started may have the whole log and
-// still be applying it. Of those that could at once the one comes first that ought to lead next: from another one the leadership
-// would move once more. Those that don't answer come last.
-func (r *Replica) byApplied(ctx context.Context, members []raft.Server) []raft.Server {
-	applied := make([]uint64, len(members))
-	var wg sync.WaitGroup
-	for i, s := range members {
-		wg.Go(func() { // ends with the answer or the time for it; waited for below
-			if st, err := statusOf(ctx, r.trans, s.ID, s.Address, r.opt.Timeout); err == nil {
-				applied[i] = st.Applied + 1
-			}
-		})
-	}
-	wg.Wait()
-	order, claims := make([]int, len(members)), make([]int, len(members))
-	for i := range order {
-		if order[i] = i; applied[i] > 0 && applied[i]+caughtUpEntries >= slices.Max(applied) {
-			claims[i] = r.claim(members[i].ID)
-		}
-	}
-	slices.SortStableFunc(order, func(a, b int) int {
-		return cmp.Or(cmp.Compare(claims[b], claims[a]), cmp.Compare(applied[b], applied[a]))
-	})
-	sorted := make([]raft.Server, len(members))
-	for i, from := range order {
-		sorted[i] = members[from]
-	}
-	return sorted
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"context"
 	"errors"
 	"io"
 	"sync/atomic"
@@ -115,6 +116,12 @@ func (l *LateLink) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit tim
 		return
 	}
 	answer(false, errAlone)
+}
+
+// StaysBehind asks a peer through the bound link whether it can lead soon.
+func (l *LateLink) StaysBehind(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, index uint64) bool {
+	to := l.to.Load()
+	return to != nil && to.StaysBehind(ctx, id, addr, index)
 }
 
 // Stand makes the replica start an election immediately.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -80,3 +81,15 @@ func (l *link) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit time.Du
 		answer(len(b) == 1 && b[0] == 1, err)
 	})
 }
+
+// StaysBehind asks a replica whether it can lead soon (see store/leadership_transfer.go).
+func (l *link) StaysBehind(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, index uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, caughtUpTimeout+l.mux.Distance())
+	defer cancel()
+	req := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, l.group), index)
+	b, err := l.mux.Call(ctx, slots.NodeOf(string(id)), string(addr), SvcCaughtUp, req)
+	return err == nil && len(b) == 1 && b[0] == 0
+}
+
+// caughtUpTimeout is longer than store.Replica.AwaitCaughtUp waits.
+const caughtUpTimeout = 1500 * time.Millisecond

@@ -120,6 +120,9 @@ const (
 	SvcTrial byte = 234
 	// SvcPadding tests the link for a trial: anything -> more zeros than fit into a packet.
 	SvcPadding byte = 235
+	// SvcCaughtUp waits briefly until a replica has applied an entry: group (4 bytes), index (8 bytes)
+	// -> 1 or 0. Older releases reject it.
+	SvcCaughtUp byte = 238
 )
 
 // Services of package membership.

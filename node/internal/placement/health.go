@@ -36,6 +36,7 @@ func NewHealth(n *core.Core, leaders *core.Leaders, replicas *core.Replicas) Hea
 // RegisterServices registers this part's handlers on the peer port.
 func (h *Health) RegisterServices() {
 	h.n.Mux.Handle(core.SvcReaches, h.serveReaches)
+	h.n.Mux.Handle(core.SvcCaughtUp, h.serveCaughtUp)
 	h.n.Mux.HandleInline(core.SvcLeading, h.serveLeading)
 	h.n.Mux.HandleInline(core.SvcWriteTime, h.serveWriteTime)
 }
@@ -153,4 +154,15 @@ func (h *Health) serveLeading(_ string, req, dst []byte) []byte {
 		}
 	}
 	return append(dst, 0)
+}
+
+// serveCaughtUp implements core.SvcCaughtUp.
+func (h *Health) serveCaughtUp(ctx context.Context, _ string, req []byte) ([]byte, error) {
+	if len(req) == 12 {
+		r := h.n.Replica(binary.BigEndian.Uint32(req))
+		if r != nil && r.AwaitCaughtUp(ctx, binary.BigEndian.Uint64(req[4:])) {
+			return []byte{1}, nil
+		}
+	}
+	return []byte{0}, nil
 }
