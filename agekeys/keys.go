@@ -64,10 +64,12 @@ func isRecipient(text string) bool {
 func parseRecipient(text string) (age.Recipient, error) {
 	switch {
 	case strings.HasPrefix(text, "ssh-"):
+		//lint:ignore SA1019 Released versions accept such keys.
 		return agessh.ParseRecipient(text)
 	case strings.HasPrefix(text, "age1pq1"):
 		return age.ParseHybridRecipient(text)
 	}
+	//lint:ignore SA1019 Released versions accept such keys.
 	return age.ParseX25519Recipient(text)
 }
 

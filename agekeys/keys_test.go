@@ -27,6 +27,7 @@ func file(t *testing.T, text string) string {
 
 func identity(t *testing.T) *age.X25519Identity {
 	t.Helper()
+	//lint:ignore SA1019 Most users have keys of this type.
 	i, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -100,7 +100,7 @@ type victim struct {
 	dir    string
 	shards []*shard
 	keeper *Keeper
-	key    *age.X25519Identity // nil: no encryption
+	key    *age.HybridIdentity // nil: no encryption
 	writes []write
 }
 
@@ -364,7 +364,7 @@ func TestRandomDamage(t *testing.T) {
 				switch v.r.IntN(5) {
 				case 0:
 					if v.key = nil; v.r.IntN(4) > 0 {
-						v.key, _ = age.GenerateX25519Identity()
+						v.key, _ = age.GenerateHybridIdentity()
 					}
 					v.Log("new key")
 					v.configure()

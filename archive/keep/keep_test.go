@@ -443,7 +443,7 @@ func TestEncrypted(t *testing.T) {
 	h.add(1, 10)
 	r := &replica{history: h}
 	r.term.Store(1)
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -609,7 +609,7 @@ func TestIdleBase(t *testing.T) {
 	r.term.Store(1)
 	n := startNode(t, "a", "s", r)
 	n.o.Groups = func() []Group { return []Group{idle{r}} }
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -109,8 +109,8 @@ func TestTrouble(t *testing.T) {
 func TestEncrypted(t *testing.T) {
 	w := newWorld(t, 2)
 	w.simulate([]process{w.client, w.clock})
-	key, err := age.GenerateX25519Identity()
-	other, err2 := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
+	other, err2 := age.GenerateHybridIdentity()
 	if err = errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}

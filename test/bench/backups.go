@@ -57,6 +57,7 @@ func runBackups(ctx context.Context, o options, out, progress io.Writer) (err er
 	if err != nil {
 		return err
 	}
+	//lint:ignore SA1019 Most users have keys of this type.
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		return err

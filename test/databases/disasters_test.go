@@ -39,6 +39,7 @@ func newDesk(w *world) *desk {
 			d.steps[heading] = append(d.steps[heading], block[1])
 		}
 	}
+	//lint:ignore SA1019 Most users have keys of this type.
 	key, err := age.GenerateX25519Identity()
 	w.must(err)
 	keygen := fmt.Sprintf("#!/bin/sh\nif [ $1 = -o ]; then echo %s >$2; else echo %s; fi\n", key, key.Recipient())

@@ -160,7 +160,7 @@ func TestSeriesExample(t *testing.T) {
 
 // TestFilesOnly: an encrypted backup is checked without its key, and a single file is refused.
 func TestFilesOnly(t *testing.T) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

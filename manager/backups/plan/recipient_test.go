@@ -11,6 +11,7 @@ import (
 
 // TestRecipient checks that a malformed key cannot be set, and that a stored one blocks nothing.
 func TestRecipient(t *testing.T) {
+	//lint:ignore SA1019 Most users have keys of this type.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -27,6 +27,7 @@ func awaitArchive(t *testing.T, addr string) {
 // backUpInAllForms writes each form of backup into dir. It returns the options that restore them.
 func backUpInAllForms(t *testing.T, addr, dir string) (sources [][]string) {
 	t.Helper()
+	//lint:ignore SA1019 Most users have keys of this type.
 	identity, err := age.GenerateX25519Identity()
 	e2e.Must(t, err)
 	key, recipient := filepath.Join(dir, "key"), identity.Recipient().String()
