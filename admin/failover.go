@@ -55,6 +55,11 @@ func (rp *Replication) failover(s *transport.Session, args [][]byte) {
 			return
 		}
 		to = node.ID
+	} else if len(followers) == 1 { // The replica of a pair gets a vote only if it is named.
+		if to = followers[0].ID; followers[0].Failed {
+			s.Error("ERR FAILOVER requires connected replicas.")
+			return
+		}
 	}
 	if !rp.a.Node.Leadership.Failover(to, o.limit) {
 		s.Error("ERR FAILOVER already in progress.")

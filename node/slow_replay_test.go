@@ -79,6 +79,17 @@ func TestTransferWaitsForReplay(t *testing.T) {
 	})
 }
 
+// TestFailoverKeepsReadyPrimary asks for any other primary while the only candidate is applying its log.
+func TestFailoverKeepsReadyPrimary(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		c := startReplaying(t)
+		c.stop(2)
+		c.nodes[0].Leadership.Failover("", 0)
+		requireShortPause(c, func() bool { return c.nodes[1].Forwarder.Here() != nil })
+	})
+}
+
 // TestSuccessorHasApplied checks that a stop and a crash both prefer the replica that can serve at once.
 func TestSuccessorHasApplied(t *testing.T) {
 	for _, event := range []string{"stop", "crash"} {

@@ -50,14 +50,22 @@ func (r *Replica) staysBehind(ctx context.Context, id raft.ServerID, addr raft.S
 	return ok && t.StaysBehind(ctx, id, addr, r.raft.AppliedIndex())
 }
 
-// Transfer hands leadership to another replica, if that one has stored and applied the log. Commands
-// that arrive meanwhile are refused with ErrNotLeader.
-func (r *Replica) Transfer(ctx context.Context, id, addr string) error {
+// CanLead returns nil if another replica has stored and applied the log.
+func (r *Replica) CanLead(ctx context.Context, id, addr string) error {
 	if err := r.caughtUp(ctx, id, addr); err != nil {
 		return err
 	}
 	if r.staysBehind(ctx, raft.ServerID(id), raft.ServerAddress(addr)) {
 		return fmt.Errorf("node %s is still applying the log", id)
+	}
+	return ctx.Err() // It may not have had the time to answer.
+}
+
+// Transfer hands leadership to another replica, if that one can lead. Commands that arrive meanwhile are
+// refused with ErrNotLeader.
+func (r *Replica) Transfer(ctx context.Context, id, addr string) error {
+	if err := r.CanLead(ctx, id, addr); err != nil {
+		return err
 	}
 	return r.transfer(ctx, id, addr)
 }
@@ -91,48 +99,72 @@ func (r *Replica) HandOver(ctx context.Context) error {
 	if !r.Leading() {
 		return nil
 	}
-	others, _ := r.voters()
-	others = slices.DeleteFunc(others, func(s raft.Server) bool { return !r.serves(s) })
-	var errs []error
-	var absent error
-	for _, s := range r.byReadiness(ctx, others) {
-		err := r.caughtUp(ctx, string(s.ID), string(s.Address))
-		if err == nil {
-			err = r.transfer(ctx, string(s.ID), string(s.Address))
-		}
-		if err == nil {
-			return nil
-		}
-		if !errors.Is(err, ErrNobodyThere) {
-			errs = append(errs, err)
-		} else {
-			absent = err
-		}
-	}
-	if len(errs) == 0 {
-		return absent
-	}
-	return errors.Join(errs...)
+	others := r.candidates()
+	return r.transferToFirst(ctx, r.byReadiness(ctx, others, len(others) > 1))
 }
 
-// byReadiness sorts members by how soon they could serve. Among those that could at once, the one that
-// ought to lead next comes first, because another would have to transfer its leadership again. Those
-// that do not answer come last.
-func (r *Replica) byReadiness(ctx context.Context, members []raft.Server) []raft.Server {
-	type candidate struct {
-		raft.Server
-		applied uint64 // One more than Status.Applied, or 0 without an answer.
-		behind  bool
-		claim   int
+// TransferToAny is like HandOver for a leader that can stay. It keeps its role, and returns
+// ErrNobodyThere, unless another voter can serve at once.
+func (r *Replica) TransferToAny(ctx context.Context) error {
+	if !r.Leading() {
+		return nil
 	}
-	all := make([]candidate, len(members))
+	ready := slices.DeleteFunc(r.byReadiness(ctx, r.candidates(), true), func(c candidate) bool { return c.behind })
+	if len(ready) == 0 || ctx.Err() != nil {
+		return fmt.Errorf("%w: no other voter has applied the log", ErrNobodyThere)
+	}
+	return r.transferToFirst(ctx, ready)
+}
+
+// candidate is another voter that may become the leader.
+type candidate struct {
+	raft.Server
+	applied uint64 // One more than Status.Applied, or 0 without an answer.
+	behind  bool   // See staysBehind.
+	claim   int    // See Replica.claim. It is 0 unless the voter can serve at once.
+}
+
+func (r *Replica) candidates() (all []candidate) {
+	others, _ := r.voters()
+	for _, s := range others {
+		if r.serves(s) {
+			all = append(all, candidate{Server: s})
+		}
+	}
+	return all
+}
+
+// transferToFirst tries the candidates that have stored the log, in order.
+func (r *Replica) transferToFirst(ctx context.Context, all []candidate) error {
+	var errs []error
+	var absent error
+	for _, c := range all {
+		err := r.caughtUp(ctx, string(c.ID), string(c.Address))
+		if err == nil {
+			err = r.transfer(ctx, string(c.ID), string(c.Address))
+		}
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, ErrNobodyThere):
+			absent = err
+		default:
+			errs = append(errs, err)
+		}
+	}
+	return cmp.Or(errors.Join(errs...), absent)
+}
+
+// byReadiness sorts candidates by how soon they could serve. Among those that could at once, the one that
+// ought to lead next comes first, because another would have to transfer its leadership again. Those
+// that do not answer come last. ask makes it find out which ones are behind.
+func (r *Replica) byReadiness(ctx context.Context, all []candidate, ask bool) []candidate {
 	var wg sync.WaitGroup
-	for i, s := range members {
+	for i := range all {
 		c := &all[i]
-		c.Server = s
 		wg.Go(func() { // It ends with the answers or their time limits, and is awaited below.
-			if st, err := statusOf(ctx, r.trans, s.ID, s.Address, r.opt.Timeout); err == nil {
-				c.applied, c.behind = st.Applied+1, len(members) > 1 && r.staysBehind(ctx, s.ID, s.Address)
+			if st, err := statusOf(ctx, r.trans, c.ID, c.Address, r.opt.Timeout); err == nil {
+				c.applied, c.behind = st.Applied+1, ask && r.staysBehind(ctx, c.ID, c.Address)
 			}
 		})
 	}
@@ -151,9 +183,5 @@ func (r *Replica) byReadiness(ctx context.Context, members []raft.Server) []raft
 	slices.SortStableFunc(all, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(b.claim, a.claim), cmp.Compare(b.applied, a.applied))
 	})
-	sorted := make([]raft.Server, len(all))
-	for i, c := range all {
-		sorted[i] = c.Server
-	}
-	return sorted
+	return all
 }

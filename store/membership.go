@@ -65,7 +65,7 @@ func (r *Replica) Remove(id string) error {
 	if others, _ := r.voters(); id == string(r.id) && len(others) == 1 {
 		ctx, cancel := context.WithTimeout(context.Background(), changeTimeout)
 		defer cancel()
-		return errors.Join(ErrNotLeader, r.HandOver(ctx))
+		return errors.Join(ErrNotLeader, r.TransferToAny(ctx))
 	}
 	return r.change(func() raft.IndexFuture { return r.raft.RemoveServer(raft.ServerID(id), 0, changeTimeout) })
 }

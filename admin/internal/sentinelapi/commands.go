@@ -263,7 +263,7 @@ func (s *service) handOver(ctx context.Context) string {
 	if !s.hasSuccessor(g) {
 		return errNoGoodReplica
 	}
-	err := g.HandOver(ctx)
+	err := g.TransferToAny(ctx)
 	switch {
 	case errors.Is(err, store.ErrNobodyThere):
 		return errNoGoodReplica

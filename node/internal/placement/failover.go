@@ -210,7 +210,7 @@ func (ld *Leadership) lead(ctx context.Context, to string) error {
 		return store.ErrNotLeader
 	}
 	if to == "" {
-		return g.HandOver(ctx)
+		return g.TransferToAny(ctx)
 	}
 	node := ld.n.Map().Nodes[to]
 	switch {
@@ -222,7 +222,7 @@ func (ld *Leadership) lead(ctx context.Context, to string) error {
 		return errors.New("a witness cannot serve clients")
 	}
 	// Only a voter can lead. For any other node, this requests a promotion and fails the attempt.
-	if err := ld.letVote(g.Members(), to, g.Serving()); err != nil {
+	if err := ld.letVote(ctx, g, node); err != nil {
 		return err
 	}
 	return g.Transfer(ctx, to, node.PeerAddr())

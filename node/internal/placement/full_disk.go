@@ -157,7 +157,7 @@ func (h *Health) shed(ctx context.Context, m *slots.Map, r *store.Replica) {
 		return
 	}
 	for _, s := range h.successors(m, r) {
-		tctx, cancel := context.WithTimeout(ctx, h.n.Allowing(time.Second))
+		tctx, cancel := context.WithTimeout(ctx, h.n.Allowing(2*time.Second))
 		err := r.Transfer(tctx, string(s.ID), string(s.Address))
 		cancel()
 		if err == nil {

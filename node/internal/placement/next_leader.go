@@ -1,11 +1,15 @@
 package placement
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
 )
 
 // This file lets a requested failover target a learner. In plain (non-cluster) mode, every node has
@@ -44,14 +48,18 @@ func (s *successor) of(term uint64, self string) string {
 // ErrNotVoterYet means that the target of a transfer is a learner that is about to be promoted.
 var ErrNotVoterYet = errors.New("the target node is not a voter yet")
 
-// letVote returns nil if the node is a voter. Otherwise, it requests the node's promotion.
-func (ld *Leadership) letVote(members []raft.Server, id string, term uint64) error {
-	for _, s := range members {
-		if string(s.ID) == id && s.Suffrage == raft.Voter {
+// letVote returns nil if the node is a voter. Otherwise, it requests the node's promotion, but only
+// once that could lead: until the transfer, a pair needs both nodes.
+func (ld *Leadership) letVote(ctx context.Context, g *store.Group, node *slots.Node) error {
+	for _, s := range g.Members() {
+		if string(s.ID) == node.ID && s.Suffrage == raft.Voter {
 			return nil
 		}
 	}
-	ld.next.set(id, term)
+	if err := g.CanLead(ctx, node.ID, node.PeerAddr()); err != nil {
+		return err
+	}
+	ld.next.set(node.ID, g.Serving())
 	ld.n.Wake()
 	return ErrNotVoterYet
 }

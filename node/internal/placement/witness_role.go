@@ -85,7 +85,7 @@ func (p *Placement) dropData(ctx context.Context, g *store.Group) bool {
 	if g.Leading() {
 		ctx, cancel := context.WithTimeout(ctx, p.n.Allowing(2*time.Second))
 		defer cancel()
-		if err := g.HandOver(ctx); err != nil {
+		if err := g.TransferToAny(ctx); err != nil {
 			p.n.Log.Debug("cannot transfer leadership before becoming a witness", "error", err)
 		}
 		p.n.Wake()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -105,6 +106,23 @@ func awaitVoters(t *testing.T, voters int, addrs ...string) {
 			}
 		}
 		return nil
+	})
+}
+
+// TestPairFailover swaps the roles with a FAILOVER that names no target.
+func TestPairFailover(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 2})
+		e2e.ReplicaOf(t, c.Addr(1), c.Addr(0))
+		for primary := range 2 {
+			awaitVoters(t, 1, c.Addrs()...)
+			e2e.Text(t, c.Addr(primary), "INCR", "n")
+			e2e.AwaitText(t, c.Addr(primary), "FAILOVER")
+			e2e.Eventually(t, "the replica is the primary", e2e.ReplicationFieldIs(c.Addr(1-primary), "role", e2e.Contains("master")))
+		}
+		if got := e2e.Text(t, c.Addr(0), "GET", "n"); got != "2" {
+			t.Errorf("the counter is %s after two increments", got)
+		}
 	})
 }
 
