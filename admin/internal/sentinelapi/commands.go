@@ -89,9 +89,7 @@ func sentinelCommand(src catalog, own ...*transport.Command) *transport.Command 
 		subcommand("GET-MASTER-ADDR-BY-NAME", 3, "2.8.4", name, "Returns the address of the primary.", s.address),
 		subcommand("INFO-CACHE", -3, "3.2.0", name+" [master-name ...]", "Lists the nodes. Their INFO output is not cached.", s.infoCache),
 		subcommand("IS-MASTER-DOWN-BY-ADDR", 6, "2.8.4", "ip port current-epoch runid", "Checks whether the node at an address is the primary and is unreachable.", s.isMasterDown),
-		subcommand("MASTER", 3, "2.8.4", name, "Describes the primary.", named(func(c *transport.Session, of namedService, v serviceView) {
-			of.masterFields(&v, s.overTLS(c)).write(c)
-		})),
+		subcommand("MASTER", 3, "2.8.4", name, "Describes the primary.", named(s.master)),
 		subcommand("MASTERS", 2, "2.8.4", "", "Describes the primary once for each service name.", s.masters),
 		subcommand("MYID", 2, "6.2.0", "", "Returns the node's ID.", func(c *transport.Session, _ [][]byte) { c.BulkString(s.id()) }),
 		subcommand("REPLICAS", 3, "5.0.0", name, "Describes the replicas.", named(s.replicas)),
@@ -116,6 +114,16 @@ func valkeyNames(subs []*transport.Command) (more []*transport.Command) {
 		}
 	}
 	return more
+}
+
+// master implements SENTINEL MASTER name. A data node without a majority replies with an error, because
+// only that makes node-redis try the next Sentinel. A Process reports s_down, like a Redis Sentinel.
+func (s handlers) master(c *transport.Session, of namedService, v serviceView) {
+	if v.alone && v.host == "" {
+		c.Error("TRYAGAIN This node cannot reach a majority: ask another Sentinel")
+		return
+	}
+	of.masterFields(&v, s.overTLS(c)).write(c)
 }
 
 // address implements SENTINEL GET-MASTER-ADDR-BY-NAME name.

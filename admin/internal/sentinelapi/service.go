@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -141,7 +143,7 @@ func (s *service) view() (serviceView, bool) {
 			down++
 		}
 	}
-	v.alone = v.nodes > 0 && v.nodes-down < v.nodes/2+1
+	v.alone = v.nodes > 0 && v.nodes-down < v.nodes/2+1 && (v.host != "" || !s.reachesVotersLocked())
 	if v.master.node == nil {
 		v.configured(s.started)
 		return v, v.master.node != nil
@@ -150,6 +152,26 @@ func (s *service) view() (serviceView, bool) {
 		v.master.down = v.now // It may no longer be the leader.
 	}
 	return v, true
+}
+
+// reachesVotersLocked reports whether a majority of the voters is up. Those can be a minority of the
+// nodes, such as the primary of a pair.
+func (s *service) reachesVotersLocked() bool {
+	g := s.group()
+	if g == nil {
+		return false
+	}
+	voters, up := 0, 0
+	for _, member := range g.Members() {
+		if member.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if p := s.peers[slots.NodeOf(string(member.ID))]; string(member.ID) == g.Self() || p != nil && p.down.IsZero() {
+			up++
+		}
+	}
+	return up > voters/2
 }
 
 // configured falls back to the configured primary, if any, while no node has been reached.

@@ -126,6 +126,30 @@ func TestPairFailover(t *testing.T) {
 	})
 }
 
+// TestPairSentinelWithoutReplica checks that the primary, which needs no replica, still names itself.
+func TestPairSentinelWithoutReplica(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		base, err := harness.PagesBase(2)
+		e2e.Must(t, err)
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 2, PortBase: base, Args: harness.PagesArg})
+		e2e.ReplicaOf(t, c.Addr(1), c.Addr(0))
+		awaitVoters(t, 1, c.Addrs()...)
+		e2e.Must(t, c.Kill(1))
+		e2e.Eventually(t, "the replica is down", func() error {
+			r, err := e2e.Ask(c.PagesAddr(0), "SENTINEL", "REPLICAS", "mymaster")
+			if err == nil && !strings.Contains(string(r.Raw), "s_down") {
+				err = errors.New(string(r.Raw))
+			}
+			return err
+		})
+		addr := e2e.Reply(t, c.PagesAddr(0), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster").Strings()
+		flags := fieldsOf(e2e.Reply(t, c.PagesAddr(0), "SENTINEL", "MASTER", "mymaster"))["flags"]
+		if strings.Join(addr, ":") != c.Addr(0) || flags != "master" {
+			t.Errorf("the primary is %q, with the flags %q", addr, flags)
+		}
+	})
+}
+
 // TestPair adds a replica and then a third node to a standalone server, without disturbing its
 // writers. REPLICAOF NO ONE moves the leadership, and any node can be killed.
 func TestPair(t *testing.T) {

@@ -154,6 +154,9 @@ func TestSentinelFailover(t *testing.T) {
 		}
 		return err
 	})
+	if _, err := e2e.Ask(c.PagesAddr(witness), "SENTINEL", "MASTER", "mymaster"); err == nil || !strings.Contains(err.Error(), "TRYAGAIN") {
+		t.Errorf("MASTER must fail, so that node-redis asks the next Sentinel: %v", err)
+	}
 	if _, err := e2e.Ask(c.PagesAddr(witness), "SENTINEL", "CKQUORUM", "mymaster"); err == nil || !strings.Contains(err.Error(), "NOQUORUM 1 usable Sentinels.") {
 		t.Errorf("CKQUORUM: %v", err)
 	}
