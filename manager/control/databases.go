@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -229,7 +230,7 @@ func (b *Databases) failedToBegin(ctx context.Context, d *state.Database, err er
 	if d.Status != state.Pending {
 		return err
 	}
-	why := ""
+	why, hopeless := "", false
 	for _, member := range d.Members {
 		r := b.Machines.Last(member.Machine)
 		if r == nil {
@@ -238,10 +239,11 @@ func (b *Databases) failedToBegin(ctx context.Context, d *state.Database, err er
 		for _, one := range r.Servers {
 			if one.Name == state.ServerName(d.ID, member) && one.Problem != "" {
 				why = fmt.Sprintf("node %d: %s", member.Machine, one.Problem)
+				hopeless = hopeless || !strings.HasPrefix(one.Problem, "signal: ") // A killed server is restarted.
 			}
 		}
 	}
-	if why == "" && time.Since(d.Created) < createTimeout {
+	if !hopeless && time.Since(d.Created) < createTimeout {
 		return err
 	}
 	if why == "" {

@@ -171,24 +171,31 @@ func TestMachineLeaves(t *testing.T) {
 	})
 }
 
-// TestFailedToBegin: a new database whose server can't start is given up, with the reason.
+// TestFailedToBegin checks that a new database fails, with the reason, if its server cannot start. A
+// server that was killed may work after its restart, so it gets more time.
 func TestFailedToBegin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := clustertest.New(t, 1)
-		m := &controltest.Machines{}
-		m.SetReport(&host.Report{Machine: 1, Servers: []servers.Status{{Name: "database-1-2", Problem: "no space left"}}})
-		c.Set(t, func(s *state.State) {
-			d := &state.Database{ID: 1, Status: state.Pending, Created: time.Now(), Wanted: state.Wanted{Name: "db", Shards: 1}}
-			s.Databases[1] = d
-			s.AddMember(d, 1)
+	for problem, early := range map[string]state.Status{"no space left": state.Failed, "signal: killed: last line": state.Pending} {
+		synctest.Test(t, func(t *testing.T) {
+			c := clustertest.New(t, 1)
+			m := &controltest.Machines{}
+			m.SetReport(&host.Report{Machine: 1, Servers: []servers.Status{{Name: "database-1-2", Problem: problem}}})
+			c.Set(t, func(s *state.State) {
+				d := &state.Database{ID: 1, Status: state.Pending, Created: time.Now(), Wanted: state.Wanted{Name: "db", Shards: 1}}
+				s.Databases[1] = d
+				s.AddMember(d, 1)
+			})
+			b := &Databases{Cluster: c, Machines: m, Users: limited{}, Log: hclog.NewNullLogger(), Recover: func(context.Context, *state.Database) (bool, error) { return false, nil }}
+			lead(t, c, b.Task())
+			time.Sleep(10 * time.Second)
+			if d := c.State().Databases[1]; d.Status != early {
+				t.Errorf("after %q, it is %s, want %s", problem, d.Status, early)
+			}
+			time.Sleep(createTimeout)
+			if d := c.State().Databases[1]; d.Status != state.Failed || !strings.Contains(d.Reason, "node 1: "+problem) {
+				t.Errorf("it is %s: %s", d.Status, d.Reason)
+			}
 		})
-		b := &Databases{Cluster: c, Machines: m, Users: limited{}, Log: hclog.NewNullLogger(), Recover: func(context.Context, *state.Database) (bool, error) { return false, nil }}
-		lead(t, c, b.Task())
-		time.Sleep(10 * time.Second)
-		if d := c.State().Databases[1]; d.Status != state.Failed || !strings.Contains(d.Reason, "node 1: no space left") {
-			t.Errorf("it is %s: %s", d.Status, d.Reason)
-		}
-	})
+	}
 }
 
 // TestSystemWaitsForItsTurn: a machine that leaves gives up its databases first. Until then there is nothing to do for the system database, and
