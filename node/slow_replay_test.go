@@ -4,6 +4,8 @@ package node
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -13,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/placement"
+	"github.com/quorate/quorate/store"
 )
 
 // slowReplay is a host on which writes of the key "slow" take a second to apply, once that is enabled.
@@ -87,6 +90,25 @@ func TestFailoverKeepsReadyPrimary(t *testing.T) {
 		c.stop(2)
 		c.nodes[0].Leadership.Failover("", 0)
 		requireShortPause(c, func() bool { return c.nodes[1].Forwarder.Here() != nil })
+	})
+}
+
+// TestLeavingLeaderWaitsForReplay checks that a leader does not remove itself while a voter catches up.
+func TestLeavingLeaderWaitsForReplay(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		c := startReplaying(t)
+		c.stop(2)
+		n := c.nodes[0]
+		g := n.Groups()[core.PlainGroup]
+		short, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		if err := g.CanLead(short, c.nodes[1].ID(), n.Map().Nodes[c.nodes[1].ID()].PeerAddr()); !errors.Is(err, store.ErrApplying) {
+			t.Errorf("without an answer in time: %v", err)
+		}
+		if pending := n.Placement.TransferBeforeLeaving(t.Context(), n.Map(), n.Map().Groups[core.PlainGroup], g); !pending || !g.Leading() {
+			t.Errorf("the transfer is pending: %t; the node leads: %t", pending, g.Leading())
+		}
 	})
 }
 

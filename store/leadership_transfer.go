@@ -26,9 +26,12 @@ import (
 // ready to lead. Clients would pause for about that long.
 const catchUpTime = time.Second
 
+// ErrApplying means that a replica has stored the log, but has not confirmed that it has applied it.
+var ErrApplying = errors.New("the replica is still applying the log")
+
 // applyAsker is a transport that can call Replica.AwaitCaughtUp at a peer.
 type applyAsker interface {
-	// StaysBehind returns true only if the peer has answered so. Earlier releases cannot answer.
+	// StaysBehind returns false if the peer has caught up, or is of a release that cannot tell.
 	StaysBehind(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, index uint64) bool
 }
 
@@ -44,7 +47,7 @@ func (r *Replica) AwaitCaughtUp(ctx context.Context, index uint64) bool {
 	return true
 }
 
-// staysBehind reports whether another replica is known to need more than catchUpTime to serve.
+// staysBehind reports whether another replica may need more than catchUpTime to serve.
 func (r *Replica) staysBehind(ctx context.Context, id raft.ServerID, addr raft.ServerAddress) bool {
 	t, ok := r.trans.(applyAsker)
 	return ok && t.StaysBehind(ctx, id, addr, r.raft.AppliedIndex())
@@ -56,9 +59,9 @@ func (r *Replica) CanLead(ctx context.Context, id, addr string) error {
 		return err
 	}
 	if r.staysBehind(ctx, raft.ServerID(id), raft.ServerAddress(addr)) {
-		return fmt.Errorf("node %s is still applying the log", id)
+		return fmt.Errorf("node %s: %w", id, ErrApplying)
 	}
-	return ctx.Err() // It may not have had the time to answer.
+	return nil
 }
 
 // Transfer hands leadership to another replica, if that one can lead. Commands that arrive meanwhile are
@@ -110,7 +113,7 @@ func (r *Replica) TransferToAny(ctx context.Context) error {
 		return nil
 	}
 	ready := slices.DeleteFunc(r.byReadiness(ctx, r.candidates(), true), func(c candidate) bool { return c.behind })
-	if len(ready) == 0 || ctx.Err() != nil {
+	if len(ready) == 0 {
 		return fmt.Errorf("%w: no other voter has applied the log", ErrNobodyThere)
 	}
 	return r.transferToFirst(ctx, ready)

@@ -88,7 +88,10 @@ func (l *link) StaysBehind(ctx context.Context, id raft.ServerID, addr raft.Serv
 	defer cancel()
 	req := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, l.group), index)
 	b, err := l.mux.Call(ctx, slots.NodeOf(string(id)), string(addr), SvcCaughtUp, req)
-	return err == nil && len(b) == 1 && b[0] == 0
+	if _, old := errors.AsType[*peer.RemoteError](err); old { // Earlier releases lack the service.
+		return false
+	}
+	return len(b) != 1 || b[0] != 1
 }
 
 // caughtUpTimeout is longer than store.Replica.AwaitCaughtUp waits.

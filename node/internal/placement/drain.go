@@ -2,6 +2,7 @@ package placement
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -60,22 +61,24 @@ func (p *Placement) IsLosingReplica(m *slots.Map, mg *slots.Group) bool {
 	return self != nil && self.Leaving || !slices.Contains(mg.Members, p.n.ID())
 }
 
-// TransferBeforeLeaving transfers leadership to a voter that stays, and reports whether it
-// succeeded. If a leader removed itself, the shard would have to wait for an election.
-func (p *Placement) TransferBeforeLeaving(ctx context.Context, m *slots.Map, mg *slots.Group, g *store.Group) bool {
-	ctx, cancel := context.WithTimeout(ctx, p.n.Allowing(2*time.Second))
-	defer cancel()
+// TransferBeforeLeaving transfers leadership to a voter that stays. It returns true if it has succeeded,
+// or will once a voter has applied the log. If a leader removed itself, the shard would have to wait for
+// an election, and then for that voter.
+func (p *Placement) TransferBeforeLeaving(ctx context.Context, m *slots.Map, mg *slots.Group, g *store.Group) (pending bool) {
 	for _, s := range g.Members() {
 		node := m.Nodes[slots.NodeOf(string(s.ID))]
 		if s.Suffrage != raft.Voter || node == nil || node.ID == p.n.ID() || node.Failed || node.Leaving || !slices.Contains(mg.Members, node.ID) {
 			continue
 		}
-		if err := g.Transfer(ctx, string(s.ID), node.PeerAddr()); err != nil {
+		attempt, cancel := context.WithTimeout(ctx, p.n.Allowing(2*time.Second))
+		err := g.Transfer(attempt, string(s.ID), node.PeerAddr())
+		if cancel(); err != nil {
+			pending = pending || errors.Is(err, store.ErrApplying)
 			p.n.Log.Debug("leadership transfer failed", "group", mg.ID, "to", node.ID, "error", err)
 			continue
 		}
 		p.n.Log.Info("transferred leadership because this node is leaving", "group", mg.ID, "to", node.ID)
 		return true
 	}
-	return false
+	return pending
 }
