@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/store/wal"
 )
@@ -60,6 +62,34 @@ func (r *Replica) repairLoop(stop <-chan struct{}, save func() error) {
 			}
 		}
 	}
+}
+
+// RepairFiles reads the files that a restart would load, and waits until any damage in them is repaired.
+// Call it before closing a replica whose memory may be the only intact copy.
+func (r *Replica) RepairFiles(ctx context.Context) error {
+	log, shared := r.files.Log.(*wal.Log)
+	snapshots, ok := r.files.Snapshots.(*snapshotFiles)
+	if !shared || !ok {
+		return nil
+	}
+	// Failed reads start the repair, so their errors are not needed here.
+	first, _ := log.FirstIndex()
+	if all, _ := snapshots.List(); len(all) > 0 {
+		first = max(first, all[0].Index)
+		snapshots.starting.Store(false) // Open then verifies the content.
+		if _, content, err := snapshots.Open(all[0].ID); err == nil {
+			_ = content.Close()
+		}
+	}
+	for i, last := first, r.raft.LastIndex(); i <= last; i++ {
+		_ = log.GetLog(i, &raft.Log{})
+	}
+	for _, damage := log.Damage(); damage != nil || snapshots.newestIsDamaged(); _, damage = log.Damage() {
+		if !retry.SleepOrStop(ctx, r.stop, repairPause) {
+			return errors.New("this node is still repairing a damaged file: try again")
+		}
+	}
+	return nil
 }
 
 // repair repeats a step until it reports that the damage is gone.

@@ -54,6 +54,11 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 			"the first. Start the missing nodes; if they are permanently lost, run " +
 			`"quorate recover" to create a new server from this node's data`)
 	}
+	if g != nil { // leaveOthers discards the state in memory.
+		if err := g.RepairFiles(ctx); err != nil {
+			return err
+		}
+	}
 	self := r.n.Self()
 	self.Replica, self.Witness, self.Serves = false, false, false
 	m, err := slots.Found(datadir.NewID(), []*slots.Node{&self}, 1)

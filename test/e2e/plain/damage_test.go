@@ -77,3 +77,29 @@ func TestPrimaryRepairsItsFiles(t *testing.T) {
 		})
 	}
 }
+
+// TestPromotionRepairsFiles promotes a replica whose memory is intact. The promotion loads its files.
+func TestPromotionRepairsFiles(t *testing.T) {
+	for name, pattern := range map[string]string{"log": "log/*.log", "snapshot": "group-1/snapshots/*[0-9]/state.bin"} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 2})
+				primary, replica := c.Addr(0), c.Addr(1)
+				e2e.ReplicaOf(t, replica, primary)
+				awaitVoters(t, 1, primary, replica)
+				e2e.Text(t, primary, "SET", "balance", balance)
+				if e2e.Text(t, replica, "GET", "balance"); name == "snapshot" {
+					e2e.Text(t, replica, "BGREWRITEAOF")
+				}
+				e2e.Text(t, primary, "SET", "last", "write")
+				damageBalance(t, c.Node(1), pattern)
+				e2e.Must(t, c.Terminate(0))
+				e2e.AwaitText(t, replica, "REPLICAOF", "NO", "ONE")
+				e2e.Must(t, errors.Join(c.Kill(1), c.Restart(1)))
+				if got := e2e.AwaitText(t, replica, "GET", "balance"); got != balance {
+					t.Errorf("the balance is %q", got)
+				}
+			})
+		})
+	}
+}
