@@ -90,7 +90,7 @@ type NodeState struct {
 	ReplicaOf string `json:"replica_of"` // The ID of its primary.
 	// State is "member", "leaving", "draining" or "drained" (it stays without replicas). A node is
 	// "leaving" while its replicas move, even if it is only being drained. It is "draining" if it
-	// would count as drained, but a shard may still depend on it.
+	// would count as drained, but a shard or the control group may still depend on it.
 	State  string `json:"state"`
 	Slots  int    `json:"slots"`  // Slots for which it is the preferred primary.
 	Groups int    `json:"groups"` // Shard replicas assigned to it.
@@ -261,7 +261,12 @@ func (st *Status) State(ctx context.Context) *State {
 		s.asOneServer(m)
 	}
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.State == "drained" && NeedsNode(figures, m, n.ID) {
+		// In plain mode, a drained node also loses its vote in the control group. On the way from
+		// three voters to one, that group would not survive the node's stop.
+		n := &s.Nodes[i]
+		votes := func(ms MemberState) bool { return ms.Node == n.ID && ms.Voter }
+		controls := st.n.PlainCluster() && slices.ContainsFunc(s.Groups[0].Members, votes)
+		if n.State == "drained" && (controls || NeedsNode(figures, m, n.ID)) {
 			n.State = "draining"
 		}
 	}

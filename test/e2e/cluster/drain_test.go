@@ -7,10 +7,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/simulation"
 )
 
@@ -81,4 +83,35 @@ func TestDrainedHasNothing(t *testing.T) {
 			return nil
 		})
 	})
+}
+
+// TestDrainedNodeHasNoVote stops a node as soon as it counts as drained. Three nodes then shrink to one
+// voter, in the shard and separately in the control group, and neither may still need that node.
+func TestDrainedNodeHasNoVote(t *testing.T) {
+	for i := range 3 {
+		t.Run(strconv.Itoa(i), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3})
+				at := c.Addr((i + 1) % 3)
+				state := func() (s node.State, drained node.NodeState) {
+					e2e.Must(t, json.Unmarshal(e2e.Reply(t, at, "CLUSTER", "STATE").Str, &s))
+					return s, s.Nodes[slices.IndexFunc(s.Nodes, func(n node.NodeState) bool { return n.Address == c.Addr(i) })]
+				}
+				e2e.Text(t, at, "FAILOVER") // The control group may then have another leader than the shard.
+				s, drained := state()
+				e2e.AwaitText(t, at, "CLUSTER", "DRAIN", drained.ID)
+				e2e.Must(t, poll.Every(t.Context(), time.Millisecond, e2e.Timeout, poll.Condition(func() bool {
+					s, drained = state()
+					return drained.State == "drained"
+				})))
+				for _, g := range s.Groups {
+					if slices.ContainsFunc(g.Members, func(m node.MemberState) bool { return m.Node == drained.ID && m.Voter }) {
+						t.Errorf("the drained node votes in group %d", g.ID)
+					}
+				}
+				e2e.Must(t, c.Kill(i))
+				e2e.AwaitText(t, at, "CLUSTER", "DRAIN", drained.ID, "REMOVE")
+			})
+		})
+	}
 }
