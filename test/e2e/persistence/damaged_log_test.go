@@ -85,6 +85,8 @@ func TestDamagedPrimaryOfPair(t *testing.T) {
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 2})
 	primary, replica := c.Addr(0), c.Addr(1)
 	e2e.ReplicaOf(t, replica, primary)
+	// The repair drops the end of the log, which must not include the replica's admission.
+	e2e.Eventually(t, "the replica has joined", e2e.ReplicationFieldIs(replica, "master_link_status", e2e.Contains("up")))
 	sizeIs := func(keys string) func() error {
 		return func() error {
 			if r, err := e2e.Ask(replica, "INFO", "keyspace"); !strings.Contains(string(r.Str), "db0:keys="+keys+",") {
