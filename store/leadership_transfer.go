@@ -96,7 +96,7 @@ func (r *Replica) transfer(ctx context.Context, id, addr string) error {
 }
 
 // HandOver gives leadership to the voter that can serve soonest, even if that is still applying the log.
-// It is the last act before a node leaves. It returns nil if this replica does not lead or no other one
+// A node calls it just before it stops. It returns nil if this replica does not lead or no other one
 // could, and ErrNobodyThere if none of them answered.
 func (r *Replica) HandOver(ctx context.Context) error {
 	if !r.Leading() {
@@ -159,7 +159,7 @@ func (r *Replica) transferToFirst(ctx context.Context, all []candidate) error {
 }
 
 // byReadiness sorts candidates by how soon they could serve. Among those that could at once, the one that
-// ought to lead next comes first, because another would have to transfer its leadership again. Those
+// should lead next comes first, because another would have to transfer its leadership again. Those
 // that do not answer come last. ask makes it find out which ones are behind.
 func (r *Replica) byReadiness(ctx context.Context, all []candidate, ask bool) []candidate {
 	var wg sync.WaitGroup

@@ -79,7 +79,7 @@ func (l *Coordinator) block(s *operation) error {
 	}
 }
 
-// abandoned reports whether the client has left. An election can delay any look at the keys, and the
+// abandoned reports whether the client has disconnected. An election can delay reading the keys, and the
 // session reads from its connection again only when the command has begun to wait.
 func abandoned(u *fsm.Unit) bool { return u.Abandoned != nil && u.Abandoned() }
 
@@ -202,7 +202,7 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked, a
 }
 
 // end asks run to end the wait. A pop that is in progress still completes, but is not sent again: after
-// an election, its client may have given up, and the element would be lost.
+// an election, its client may have disconnected, and the element would be lost.
 func (b *blocked) end(e fsm.End) {
 	offer(b.endRequest, e)
 	b.retries.Exhaust()

@@ -273,7 +273,7 @@ func TestAbandonedWaitExpires(t *testing.T) {
 	})
 }
 
-// TestNoPopForClientThatLeft lets a client give up while its command still reads the keys.
+// TestNoPopForClientThatLeft disconnects a client while its command still reads the keys.
 func TestNoPopForClientThatLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFake(t, 3, 3)
@@ -298,7 +298,7 @@ func TestNoPopForClientThatLeft(t *testing.T) {
 }
 
 // TestNoPopAfterEndOfWait ends a wait whose turn has come, while its shard has no primary. The pop must
-// not run after the election, because its client may have given up by then.
+// not run after the election, because its client may have disconnected by then.
 func TestNoPopAfterEndOfWait(t *testing.T) {
 	for _, end := range []fsm.End{fsm.TimedOut, fsm.Left, fsm.Unblocked} {
 		synctest.Test(t, func(t *testing.T) {
