@@ -121,7 +121,6 @@ func TestMeetNobody(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		said := make(chan string, 100)
 		c := startLoneWith(t, 3, func(i int, o *Options) {
-			o.NodeTimeout = 200 * time.Millisecond
 			if i == 0 {
 				o.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: lines(said)})
 			}

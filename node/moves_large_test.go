@@ -18,7 +18,7 @@ var largeFlag = flag.Bool("node.large", false, "move keys of 100 MB and more")
 // TestLargeKeyMoves: below rules.MovesInParts a key that is larger than an entry of the log may be ends the move with the reason, and stays where it
 // is. From then on it moves.
 func TestLargeKeyMoves(t *testing.T) {
-	t.Parallel()
+	// Not parallel: collecting its gigabyte pauses the nodes of other tests in this process.
 	if !*largeFlag {
 		t.Skip("a gigabyte of memory and a minute: make e2e")
 	}
