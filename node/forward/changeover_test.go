@@ -29,6 +29,34 @@ func TestChangeoverDelaysConcurrentWrites(t *testing.T) {
 	})
 }
 
+// TestTransferFinishesWrites checks that a planned change of primary begins only when no write is running,
+// and that none starts until the change has failed or has been announced.
+func TestTransferFinishesWrites(t *testing.T) {
+	for _, moved := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var c changeover
+			c.enabled.Store(true)
+			c.admit(true)
+			prepared := make(chan func(bool), 1)
+			go func() { prepared <- c.prepare(t.Context()) }() // It ends with the write below.
+			if time.Sleep(finishTimeout / 2); len(prepared) > 0 {
+				t.Error("the transfer begins during a write")
+			}
+			if c.admit(true) {
+				t.Error("a write begins while the transfer waits")
+			}
+			c.running.Add(-1)
+			done := <-prepared
+			if c.admit(true) {
+				t.Error("a write begins during the transfer")
+			}
+			if done(moved); c.admit(!moved) == moved {
+				t.Errorf("the role has moved: %t; writes are held: %t", moved, !moved)
+			}
+		})
+	}
+}
+
 // TestHoldGrowsWithDistance checks that writes wait until a distant successor can have been announced.
 func TestHoldGrowsWithDistance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -77,6 +77,28 @@ func TestRefusalOfAnyScriptRound(t *testing.T) {
 	})
 }
 
+// TestLibraryChangeCompletes breaks the link to the second shard at each step of a FUNCTION LOAD. The client's
+// node leads the first shard, so it can always complete the change.
+func TestLibraryChangeCompletes(t *testing.T) {
+	withCluster(t, rules.Newest, func(t *testing.T, c cluster) {
+		n, second := c[1], c[2]
+		for step := range 12 {
+			r := &round{cluster: c, t: t, node: n, name: fmt.Sprint("reset at step ", step)}
+			r.fault.Go(func() {
+				time.Sleep(time.Duration(step)*latency + latency/2)
+				n.net.Reset(n.name, second.name)
+			})
+			if got := n.send(parse(loadLibrary))[0]; got != "$1 l" {
+				r.errorf("FUNCTION LOAD replies %s", got)
+			}
+			if got := r.afterFault(second, "FCALL f 1 a"); got != ":1" {
+				r.errorf("at the second shard, FCALL replies %s", got)
+			}
+			r.flush()
+		}
+	})
+}
+
 // round is one client and one fault.
 type round struct {
 	*rand.Rand
@@ -206,8 +228,11 @@ var operations = []string{
 	"EXISTS X Y", "LLEN X", "INCRBY Xn nan", "DBSIZE", "KEYS *list", "SCAN 0 MATCH *list COUNT 100", "SCAN nan",
 	"MSET Xn 1 Yn 2", "MGET Xn Yn",
 	"SCRIPT LOAD return", "SCRIPT EXISTS " + digest, "EVALSHA " + digest + " 1 X", "SCRIPT FLUSH", "SCRIPT KILL",
-	`FUNCTION LOAD #!lua_name=l\redis.register__function('f',function()return_1_end)`, "FCALL f 1 X", "FUNCTION FLUSH",
+	loadLibrary, "FCALL f 1 X", "FUNCTION FLUSH",
 }
+
+// loadLibrary defines the function f, which returns 1.
+const loadLibrary = `FUNCTION LOAD #!lua_name=l\redis.register__function('f',function()return_1_end)`
 
 // These operations are scripts that write to both shards.
 const (

@@ -96,6 +96,39 @@ func TestForwardedOnce(t *testing.T) {
 	}
 }
 
+// TestForwardedPopOnce ends a primary after its followers have stored the entry that serves a blocked pop,
+// and before it has reported the result. The consumer's node must find the element in its log.
+func TestForwardedPopOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t)
+		defer c.close()
+		primary, follower := c.ledBy(), (c.ledBy()+1)%3
+		w := c.awaitJob(t, follower)
+		c.members[primary].held.Store(int64(time.Second)) // It reports only when its own disk has the entry.
+		pushed := c.later(follower, "RPUSH jobs job")
+		time.Sleep(100 * time.Millisecond)
+		if w.Ended() {
+			t.Fatal("the primary has reported the result too early")
+		}
+		c.crash(primary)
+		<-pushed
+		c.wait("the wait ends", time.Minute, w.Ended)
+		if end, reply, err := w.Result(); end != fsm.Served || string(reply) != "*2\r\n$4\r\njobs\r\n$3\r\njob\r\n" {
+			t.Errorf("the wait has ended with %d, %q, %v", end, reply, err)
+		}
+	})
+}
+
+// awaitJob blocks a client of a node in BLPOP on the list jobs.
+func (c *cluster) awaitJob(t *testing.T, at int) *fsm.Waiter {
+	t.Helper()
+	u := &fsm.Unit{Ops: []fsm.Op{operation("BLPOP jobs 0")}, Reply: &resp.Writer{Proto: 2}, Client: 1, Waiter: &fsm.Waiter{Wake: func() {}}}
+	if err := c.nodeAt(at).Forwarder.Sessions().Do(u); err != nil || !u.Waiter.Blocked() {
+		t.Fatalf("BLPOP does not wait: %q, %v", u.Reply.Buf, err)
+	}
+	return u.Waiter
+}
+
 // TestExactAfterNetworkFaults breaks links at each point of a write's path. The write must take effect
 // once, and its client must get the reply, also if its own node is the primary and is deposed.
 func TestExactAfterNetworkFaults(t *testing.T) {
@@ -176,21 +209,18 @@ func TestWaitRenewedAfterSnapshot(t *testing.T) {
 		defer c.close()
 		c.wait("all nodes are ready", time.Minute, func() bool { return c.served() && c.complete() })
 		primary, follower := c.ledBy(), (c.ledBy()+1)%3
-		u := &fsm.Unit{Ops: []fsm.Op{operation("BLPOP jobs 0")}, Reply: &resp.Writer{Proto: 2}, Client: 1, Waiter: &fsm.Waiter{Wake: func() {}}}
-		if err := c.nodeAt(follower).Forwarder.Sessions().Do(u); err != nil || !u.Waiter.Blocked() {
-			t.Fatalf("BLPOP does not wait: %v", err)
-		}
+		w := c.awaitJob(t, follower)
 		c.members[follower].stalled.Store(1)
 		time.Sleep(time.Minute) // The primary keeps its log for a replica that has advanced more recently.
 		for range 600 {         // Far more than the 16 MiB that the log keeps after a snapshot.
 			<-c.later(primary, "SET k "+strings.Repeat("x", 64<<10))
 			time.Sleep(15 * time.Millisecond)
 		}
-		if c.members[follower].stalled.Store(0); u.Waiter.Ended() {
+		if c.members[follower].stalled.Store(0); w.Ended() {
 			t.Fatal("the wait has ended before the snapshot")
 		}
-		c.wait("the wait ends", 10*time.Second, u.Waiter.Ended)
-		if end, _, err := u.Waiter.Result(); end != fsm.Deposed {
+		c.wait("the wait ends", 10*time.Second, w.Ended)
+		if end, _, err := w.Result(); end != fsm.Deposed {
 			t.Errorf("the wait has ended with %d, %v", end, err)
 		}
 	})
