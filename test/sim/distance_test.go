@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -255,15 +256,16 @@ func TestWaiterArrivesDuringPush(t *testing.T) {
 func TestExpiryAfterFailedTransfer(t *testing.T) {
 	atDistance(t, 3, func(t *testing.T, s *distantServer) {
 		target := s.members[s.follower].name
-		time.AfterFunc(roundTrip*3/4, func() { s.net.Cut(s.members[s.leader].name, target) })
+		// The leader first asks the target two questions, and must get both answers.
+		time.AfterFunc(roundTrip*7/4, func() { s.net.Cut(s.members[s.leader].name, target) })
 		transfer := make(chan error, 1)
 		go func() { transfer <- s.shard.Transfer(t.Context(), s.nodeAt(s.follower).ID(), target+":17000") }()
 		var writes []<-chan string
 		for i := range 30 {
 			writes = append(writes, s.send(s.leader, "SET", fmt.Sprint(i), "v", "EX", "1000"))
 		}
-		if <-transfer == nil {
-			t.Fatal("the transfer succeeded")
+		if err := <-transfer; err == nil || errors.Is(err, store.ErrApplying) || errors.Is(err, store.ErrNobodyThere) {
+			t.Fatalf("the transfer must begin and then fail: %v", err)
 		}
 		other := s.nodeAt((s.follower + 1) % 3).Groups()[1]
 		for i, write := range writes {
