@@ -177,7 +177,7 @@ func loading(n *node.Node) func(slot int) bool {
 		if slot < 0 && !n.Startup.Loading() || slot >= 0 && !n.Startup.LoadingSlot(slot) {
 			return false
 		}
-		return !n.Forwarder.ServedElsewhere()
+		return !n.Forwarder.ServesWhileLoading()
 	}
 }
 

@@ -110,6 +110,7 @@ type Forwarder struct {
 
 	retryLimiter atomic.Pointer[context.Context] // see LimitRetries; nil if there is no limit
 
+	admitting    atomic.Bool // see ServesWhileLoading
 	draining     atomic.Bool // see Drain
 	destinations sync.Map    // Of *destination, by node ID.
 
@@ -403,6 +404,21 @@ func (f *Group) Acked(index uint64) int {
 func (fw *Forwarder) ServedElsewhere() bool {
 	f := fw.Group()
 	return f != nil && f.Here() == nil && f.Leader() != nil
+}
+
+// ServesWhileLoading reports whether a node in plain mode admits commands although some of its replicas are
+// loading, because other nodes can run them. Once it does, it continues through any change of primary, in
+// which each command waits for its own shard. A refusal at admission could follow a write of the same
+// pipeline, which libraries would then repeat (transport/outage.go).
+func (fw *Forwarder) ServesWhileLoading() bool {
+	if fw.Group() == nil {
+		return false
+	}
+	leaderless := func(f *Group) bool { return f.Here() == nil && f.Leader() == nil }
+	if !fw.admitting.Load() && (fw.ServedElsewhere() || len(fw.n.Map().Nodes) > 1 && !slices.ContainsFunc(fw.groups(), leaderless)) {
+		fw.admitting.Store(true)
+	}
+	return fw.admitting.Load()
 }
 
 // CatchUp waits for this node's replicas to catch up, for commands that inspect them directly. It

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/simulated"
@@ -27,6 +29,7 @@ type Server struct {
 	ctx  context.Context
 	stop context.CancelFunc
 	node atomic.Pointer[node.Node]
+	slow *string // See SlowEntries. It may be nil.
 
 	mu      sync.Mutex
 	dead    atomic.Bool // Set under mu.
@@ -36,7 +39,20 @@ type Server struct {
 // NewServer returns a server that keeps its files in dir. It does not run yet.
 func NewServer(host *simnet.Host, dir string) *Server {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Server{Host: bubble.Host{Host: host}, dir: dir, ctx: ctx, stop: stop}
+	return &Server{Host: bubble.Host{Host: host}, dir: dir, ctx: ctx, stop: stop, slow: slowText.Load()}
+}
+
+var slowText atomic.Pointer[string]
+
+// SlowEntries makes the servers that start from now on take a second to apply each log entry that contains
+// text. A few such entries stand for a long log, whose replay would take no simulated time.
+func SlowEntries(text string) { slowText.Store(&text) }
+
+// Applied implements simulated.Host.
+func (s *Server) Applied(_ uint32, _, _ uint64, data []byte) {
+	if s.slow != nil && bytes.Contains(data, []byte(*s.slow)) {
+		time.Sleep(time.Second)
+	}
 }
 
 // Prepare returns the server's main function for a command line. The server uses machine, which
