@@ -27,6 +27,9 @@ func NewFailovers(seed uint64) *Plan {
 		return name == "snapshot-bytes" || name == "trailing-entries" || name == "last-entries"
 	})
 	const recovery = 6 * time.Second // A node has then rejoined.
+	if seed%5 >= 3 { // It is still loading during the lesser fault that follows its restart.
+		p.Replay = recovery * 2 / 3
+	}
 	failures, others := []string{"crash", "crash", "restart"}, []string{"resets", "resets", "failover", "migration"}
 	if p.Orderly = seed%3 == 1; p.Orderly {
 		failures = []string{"restart"}

@@ -88,6 +88,7 @@ func (m *machine) start() {
 		[]string{"--bind", m.name, "--logfile", filepath.Join(m.w.dir, m.name+".log")}))
 	must(err)
 	m.nextArgs = nil
+	p.replaying.Store(m.boots > 0)
 	m.current.Store(p)
 	// Owned by the world, which waits for it. It ends after stop.
 	m.w.processes.Go(func() {
@@ -132,6 +133,7 @@ func (m *machine) newDirectory() {
 type process struct {
 	*hardware
 	*simulation.Server
+	replaying atomic.Bool // The next entry of the last shard takes Plan.Replay.
 }
 
 // ended handles the end of a server that was not killed.
@@ -170,6 +172,9 @@ func (p *process) Applied(group uint32, index, term uint64, data []byte) {
 	alone := p.w.plan.Cluster && !slices.Contains(p.args, "--quorate-initial-nodes") && (n == nil || len(n.Map().Nodes) < 2)
 	if !p.Dead() && !alone {
 		p.w.logs.check(p.hardware, group, index, term, data, p.w.report)
+	}
+	if p.w.plan.Replay > 0 && int(group) == p.w.plan.Shards && p.replaying.Swap(false) {
+		time.Sleep(p.w.plan.Replay)
 	}
 }
 

@@ -26,6 +26,9 @@ type Plan struct {
 	Orderly  bool   // Likewise.
 	Lasting  *Fault // It starts when the others end, and is in force while progress is checked.
 
+	// Replay is how long a restarted node needs to replay the log of the last shard.
+	Replay time.Duration
+
 	Outages []Fault // They follow the rounds one at a time, while leases are held.
 }
 
@@ -249,6 +252,9 @@ func (p *Plan) healthy(round int) bool {
 func (p *Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d\n  topology: %+v\n  features: %+v\n  settings: %v\n", p.Seed, p.Topology, p.Features, p.Settings)
+	if p.Replay > 0 {
+		fmt.Fprintf(&b, "  replay: %v\n", p.Replay)
+	}
 	for _, f := range p.Faults {
 		fmt.Fprintf(&b, "  in round %d at %v for %v: %v\n", f.Round, f.At, f.For, f)
 	}

@@ -40,3 +40,23 @@ func sendInParts(ctx context.Context, s *Server, node int, report func(*Finding)
 		return replies
 	})
 }
+
+// stayAdmitted pings a node until ctx ends. A node that has admitted a client must not go back to refusing it
+// as if it had just started, because that can happen in the middle of a pipeline, which libraries then repeat.
+func stayAdmitted(ctx context.Context, s *Server, node int, report func(*Finding)) {
+	const pause = 10 * time.Millisecond // About the duration of an election.
+	var admitted *wire.Conn
+	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
+		r, err := conn.Do("PING")
+		switch {
+		case err != nil:
+			return nil
+		case !r.IsError():
+			admitted = conn
+		case conn == admitted && strings.HasPrefix(string(r.Str), "LOADING Redis is loading"):
+			report(&Finding{Kind: "a node goes back to loading", Subject: s.addr(node), Context: s.topology()})
+			return nil
+		}
+		return []wire.Reply{r}
+	})
+}

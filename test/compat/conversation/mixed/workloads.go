@@ -55,6 +55,9 @@ func (w *Workloads) Start(ctx context.Context, s *Server, pause time.Duration) {
 		if s.Orderly {
 			run(func() { sendInParts(ctx, s, node, w.report) })
 		}
+		if s.Certain && !s.Cluster {
+			run(func() { stayAdmitted(ctx, s, node, w.report) })
+		}
 		if s.LongWait > 0 {
 			run(func() { w.queue.waitInVain(s, node) })
 		}
