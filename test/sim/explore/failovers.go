@@ -22,12 +22,13 @@ func NewFailovers(seed uint64) *Plan {
 	}
 	p.Seed, p.Certain, p.Rounds, p.Faults, p.Lasting, p.Outages = seed, true, 1, nil, nil, nil
 	// With so short a log, a node gets a snapshot in place of the entry that would tell it an outcome.
+	// A long log of tiny segments would then exhaust the file descriptors.
 	p.Knobs = slices.DeleteFunc(p.Knobs, func(k string) bool {
 		name, _, _ := strings.Cut(k, "=")
-		return name == "snapshot-bytes" || name == "trailing-entries" || name == "last-entries"
+		return slices.Contains([]string{"snapshot-bytes", "trailing-entries", "last-entries", "segment-bytes"}, name)
 	})
 	const recovery = 6 * time.Second // A node has then rejoined.
-	if seed%5 >= 3 { // It is still loading during the lesser fault that follows its restart.
+	if seed%5 >= 3 {                 // It is still loading during the lesser fault that follows its restart.
 		p.Replay = recovery * 2 / 3
 	}
 	failures, others := []string{"crash", "crash", "restart"}, []string{"resets", "resets", "failover", "migration"}
