@@ -84,7 +84,7 @@ func checkHealth(ctx context.Context, a *Admin) error {
 		return errors.New("the node is shutting down")
 	case refusal != "":
 		return errors.New(refusal)
-	case n.Startup.Loading() && !n.Forwarder.ServesWhileLoading(),
+	case !n.Forwarder.Admits(n.Startup.Loading()),
 		a.Regions != nil && a.Regions.Loading(), a.Replication().following().Loading(), n.Restores.Loading():
 		return errors.New("the data is being loaded")
 	case a.Replication().Role().Has(transport.MasterDown):

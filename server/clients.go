@@ -173,11 +173,10 @@ func admit(n *node.Node, shareOwn func()) func(transport.JoinRequest) (int, stri
 // slot stands for the whole node.
 func loading(n *node.Node) func(slot int) bool {
 	return func(slot int) bool {
-		// This runs for every command, so check the common case first.
-		if slot < 0 && !n.Startup.Loading() || slot >= 0 && !n.Startup.LoadingSlot(slot) {
-			return false
+		if slot < 0 {
+			return !n.Forwarder.Admits(n.Startup.Loading())
 		}
-		return !n.Forwarder.ServesWhileLoading()
+		return n.Startup.LoadingSlot(slot) && !n.Forwarder.ServedElsewhere()
 	}
 }
 

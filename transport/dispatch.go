@@ -83,8 +83,7 @@ func (s *Session) resolve(args [][]byte) {
 // refusesLoading reports whether a command has to wait until the node has loaded its
 // data. In cluster mode one with keys is sent to its slot's group first.
 func (s *Session) refusesLoading(node *Node) bool {
-	loading := s.srv.opts.Loading
-	if loading == nil || !loading(-1) {
+	if !s.findsLoading() {
 		return false
 	}
 	spec := node.Spec

@@ -42,6 +42,17 @@ func (p *pipeline) refuse(end int64, reason string) {
 	p.refusedAt, p.refusedAfter, p.reason = time.Now(), end, reason
 }
 
+// findsLoading reports whether the node is loading, or still was when the current command had arrived. So
+// the end of a load does not divide the commands that were read together.
+func (s *Session) findsLoading() bool {
+	p := &s.pipeline
+	if loading := s.srv.opts.Loading; loading != nil && loading(-1) {
+		p.loadingAt = s.in.received
+		return true
+	}
+	return p.loadingAt > 0 && s.in.parsed() <= p.loadingAt
+}
+
 // noPrimary reports whether err means that nothing was executed, because the node has found no primary
 // with a majority, or has stopped looking for one.
 func noPrimary(err error) bool {

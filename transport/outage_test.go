@@ -192,3 +192,15 @@ func (g *gapGroup) Do(u *fsm.Unit) error {
 	}
 	return g.lastingFake.Do(u)
 }
+
+// TestLoadEndsWithinPipeline checks that no command runs behind one that got -LOADING, since libraries send
+// both again.
+func TestLoadEndsWithinPipeline(t *testing.T) {
+	var loading atomic.Bool
+	_, addr := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}, Loading: func(int) bool { return loading.Swap(false) }})
+	c := dial(t, addr)
+	loading.Store(true)
+	c.send("INCR n", "INCR n", "GET n")
+	c.want(strings.Repeat("-"+errLoading+"\r\n", 3))
+	c.do("INCR n", ":1\r\n")
+}

@@ -33,6 +33,8 @@ type pipeline struct {
 	afterSmall bool  // The part before it was small.
 	execEnd    int64 // The offset after the last EXEC.
 
+	loadingAt int64 // The offset that the session had read when it last found the node loading.
+
 	refusedAt    time.Time // When the session began to refuse them, or zero.
 	refusedAfter int64     // The offset at that time.
 	reason       string    // The reply, if one of them has had an effect.

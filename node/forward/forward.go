@@ -110,7 +110,7 @@ type Forwarder struct {
 
 	retryLimiter atomic.Pointer[context.Context] // see LimitRetries; nil if there is no limit
 
-	admitting    atomic.Bool // see ServesWhileLoading
+	admitting    atomic.Bool // see Admits
 	draining     atomic.Bool // see Drain
 	destinations sync.Map    // Of *destination, by node ID.
 
@@ -406,19 +406,26 @@ func (fw *Forwarder) ServedElsewhere() bool {
 	return f != nil && f.Here() == nil && f.Leader() != nil
 }
 
-// ServesWhileLoading reports whether a node in plain mode admits commands although some of its replicas are
-// loading, because other nodes can run them. Once it does, it continues through any change of primary, in
-// which each command waits for its own shard. A refusal at admission could follow a write of the same
-// pipeline, which libraries would then repeat (transport/outage.go).
-func (fw *Forwarder) ServesWhileLoading() bool {
+// Admits reports whether the node admits commands, given whether any of its replicas is loading. In plain
+// mode, a loading node does so if other nodes can run them.
+//
+// Once such a node admits commands, it continues to, and each command waits for its own shard. Primaries can
+// change during a load, and a replay can begin late, when a majority returns. A refusal then could follow a
+// write of the same pipeline, which libraries would repeat (transport/outage.go).
+func (fw *Forwarder) Admits(loading bool) bool {
 	if fw.Group() == nil {
-		return false
+		return !loading
 	}
-	leaderless := func(f *Group) bool { return f.Here() == nil && f.Leader() == nil }
-	if !fw.admitting.Load() && (fw.ServedElsewhere() || len(fw.n.Map().Nodes) > 1 && !slices.ContainsFunc(fw.groups(), leaderless)) {
+	if !fw.admitting.Load() && (!loading || fw.ServedElsewhere() || fw.primariesKnown()) {
 		fw.admitting.Store(true)
 	}
 	return fw.admitting.Load()
+}
+
+// primariesKnown reports whether this node has peers, and knows the primary of every shard.
+func (fw *Forwarder) primariesKnown() bool {
+	leaderless := func(f *Group) bool { return f.Here() == nil && f.Leader() == nil }
+	return len(fw.n.Map().Nodes) > 1 && !slices.ContainsFunc(fw.groups(), leaderless)
 }
 
 // CatchUp waits for this node's replicas to catch up, for commands that inspect them directly. It
