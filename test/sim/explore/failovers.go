@@ -28,7 +28,8 @@ func NewFailovers(seed uint64) *Plan {
 		return slices.Contains([]string{"snapshot-bytes", "trailing-entries", "last-entries", "segment-bytes"}, name)
 	})
 	const recovery = 6 * time.Second // A node has then rejoined.
-	if seed%5 >= 3 {                 // It is still loading during the lesser fault that follows its restart.
+	// It may still be loading during the lesser fault that follows its restart.
+	if seed%5 >= 3 {
 		p.Replay = recovery * 2 / 3
 	}
 	failures, others := []string{"crash", "crash", "restart"}, []string{"resets", "resets", "failover", "migration"}
