@@ -2,6 +2,7 @@ package plain
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -67,7 +68,21 @@ sentinel auth-pass myprimary a_strong_password
 		})
 	}
 	e.ready()
+	e.awaitVoters(5) // A failover is possible before the last Sentinel has its vote.
 	return e
+}
+
+// awaitVoters waits until the original primary reports a complete server with that many voters.
+func (e *exercise) awaitVoters(voters int) {
+	e.t.Helper()
+	e2e.Eventually(e.t, fmt.Sprintf("%d nodes vote", voters), func() error {
+		r, err := e.data("6379", "INFO", "quorate")
+		info := string(r.Str)
+		if err == nil && (e2e.InfoField(info, "voters") != strconv.Itoa(voters) || e2e.InfoField(info, "cluster_complete") != "yes") {
+			err = errors.New(info)
+		}
+		return err
+	})
 }
 
 // start starts a server with a configuration file, after substituting the actual ports.

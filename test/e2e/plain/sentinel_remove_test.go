@@ -26,13 +26,7 @@ func TestSentinelRemove(t *testing.T) {
 	}
 	complete := func(voters int) {
 		t.Helper()
-		e2e.Eventually(t, fmt.Sprintf("%d vote", voters), func() error {
-			r, err := e.data("6379", "INFO", "quorate")
-			if info := string(r.Str); err == nil && (!strings.Contains(info, fmt.Sprintf("\r\nvoters:%d\r\n", voters)) || !strings.Contains(info, "\r\ncluster_complete:yes\r\n")) {
-				err = fmt.Errorf("%s", info)
-			}
-			return err
-		})
+		e.awaitVoters(voters)
 		e2e.Must(t, e2e.ErrorOf(e.data("6379", "SET", "voters", fmt.Sprint(voters))))
 	}
 	says := func(port, want string, args ...string) {
