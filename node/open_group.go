@@ -106,7 +106,7 @@ func (n *Node) openGroupOnce(group uint32, life int, members []raft.Server) erro
 		n.core.Spawn(func() { n.Captures.ReportLoss(g) }) // Exits at the latest when g is closed.
 	}
 	if n.core.Clustered() {
-		// The goroutine exits when the log is replayed or the node stops.
+		// The goroutine exits when the log is replayed, the replica is closed or the node stops.
 		loading = !n.core.Spawn(func() { n.Startup.AwaitReplay(group, g) })
 		if n.core.IsFirstShard(group) && n.core.PlainCluster() {
 			// Exits when the replica has caught up or is closed.

@@ -320,7 +320,8 @@ func (su *Loading) reopened() bool {
 // replayPoll is the interval between checks of the replay progress.
 const replayPoll = 10 * time.Millisecond
 
-// AwaitReplay keeps the loading state up to date until a newly opened replica has replayed its log.
+// AwaitReplay keeps the loading state up to date until a newly opened replica has replayed its log, or is
+// closed, for example because its shard was merged into another.
 func (su *Loading) AwaitReplay(group uint32, g *store.Group) {
 	defer su.loads.EndLoad(group)
 	for opened := time.Now(); ; {
@@ -334,7 +335,11 @@ func (su *Loading) AwaitReplay(group uint32, g *store.Group) {
 		default:
 			su.loads.EndLoad(group)
 		}
-		if !su.n.Sleep(context.Background(), replayPoll) {
+		select {
+		case <-time.After(replayPoll):
+		case <-g.Closed():
+			return
+		case <-su.n.Stop:
 			return
 		}
 	}

@@ -3,6 +3,7 @@
 package plain
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/simulation"
 	"github.com/quorate/quorate/test/wire"
@@ -24,15 +26,8 @@ func TestFailoverWhileLoading(t *testing.T) {
 				c := startShards(t, 3, 4)
 				primary := e2e.LeaderOf(t, c)
 				loading := (primary + 1) % 3
-				writer := e2e.DialNode(t, c, primary)
-				// A node counts as loading only while a further batch of entries waits.
-				for _, key := range append(slices.Repeat([]string{"slow"}, 25), slices.Repeat([]string{"fast"}, 200)...) {
-					e2e.Do(t, writer, "INCR", "{a}"+key)
-				}
-				e2e.Do(t, writer, "WAIT", "2", "0")
-				e2e.Must(t, c.Kill(loading))
-				simulation.SlowEntries("slow")
-				e2e.Must(t, c.Restart(loading))
+				writeLongLog(t, c)
+				e2e.Must(t, errors.Join(c.Kill(loading), c.Restart(loading)))
 				e2e.AwaitText(t, c.Addr(loading), "MSET", "{b}n", "0", "{c}n", "0")
 
 				n := 0
@@ -75,4 +70,28 @@ func loaded(addr string) error {
 		return e2e.ErrNotYet
 	}
 	return err
+}
+
+// TestLoadEndsWithReplica merges shards while a node is replaying the log of one that goes away. ioredis sends
+// no command to a node that reports that it is loading.
+func TestLoadEndsWithReplica(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := startShards(t, 3, 4)
+		loading := (e2e.LeaderOf(t, c) + 1) % 3
+		writeLongLog(t, c)
+		e2e.Must(t, errors.Join(c.Kill(loading), c.Restart(loading)))
+		e2e.MustRun(t, []string{"cluster", "shards", "1", "--server", c.Addr((loading + 1) % 3)})
+		e2e.Eventually(t, "the node has stopped loading", func() error { return loaded(c.Addr(loading)) })
+	})
+}
+
+// writeLongLog gives the last shard a log that each node needs 14 seconds to replay after its next start.
+func writeLongLog(t *testing.T, c *harness.Cluster) {
+	writer := e2e.DialNode(t, c, 0)
+	// A node counts as loading only while a further batch of entries waits.
+	for _, key := range append(slices.Repeat([]string{"slow"}, 14), slices.Repeat([]string{"fast"}, 200)...) {
+		e2e.Do(t, writer, "INCR", "{a}"+key)
+	}
+	e2e.Do(t, writer, "WAIT", "2", "0")
+	simulation.SlowEntries("slow")
 }
