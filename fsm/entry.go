@@ -115,9 +115,7 @@ func AppendUnit(dst []byte, u *Unit, db int, now int64, applied uint64) ([]byte,
 			}
 			dst = appendAcross(dst, op.Across)
 			dst = append(dst, "*1\r\n$5\r\nMULTI\r\n"...)
-			for j := range op.Tx {
-				dst, db = appendOp(dst, &op.Tx[j], db, now)
-			}
+			dst, db = appendTx(dst, op.Tx, db, now)
 			dst = append(dst, "*1\r\n$4\r\nEXEC\r\n"...)
 		}
 	}
@@ -139,6 +137,18 @@ func appendAcross(dst []byte, slots []uint16) []byte {
 		dst = strconv.AppendUint(append(dst, ' '), uint64(s), 10)
 	}
 	return append(dst, '\r', '\n')
+}
+
+// appendTx appends the writes and the messages of a transaction to an entry.
+func appendTx(entry []byte, tx []Op, db int, now int64) ([]byte, int) {
+	for i := range tx {
+		if tx[i].Cmd != publishCommand {
+			entry, db = appendOp(entry, &tx[i], db, now)
+		} else if h, _, _ := ParseHeader(entry); h.Rules.Has(rules.LoggedMessages) {
+			entry = appendCommand(entry, tx[i].Args)
+		}
+	}
+	return entry, db
 }
 
 func appendOp(dst []byte, op *Op, db int, now int64) ([]byte, int) {

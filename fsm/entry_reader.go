@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// stepReader parses the operations in an entry's body, which contains only writes. It parses a few
-// at a time into reused buffers, so that they stay in the CPU's L1 cache until they have run.
+// stepReader parses the operations in an entry's body, which contains only writes and the messages
+// of transactions. It parses a few at a time into reused buffers, so that they stay in the CPU's L1
+// cache until they have run.
 type stepReader struct {
 	body []byte // The unread part. Arguments are slices of it.
 
@@ -211,6 +212,9 @@ func (r *stepReader) line(tx *Op, args [][]byte) (_ *Op, err error) {
 		tx = nil
 	default:
 		cmd := findWrite(args)
+		if tx != nil && name == publishCommand.Name && publishCommand.ArityOK(len(args)) {
+			cmd = publishCommand
+		}
 		if cmd == nil {
 			return nil, fmt.Errorf("%w: unknown command %.40q", ErrEntry, args[0])
 		}

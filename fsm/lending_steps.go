@@ -267,9 +267,7 @@ func appendBorrowed(dst []byte, op *Op, db int, now int64, applied uint64) ([]by
 	if op.Tx == nil {
 		dst, db = appendOp(dst, op, db, now)
 	}
-	for i := range op.Tx {
-		dst, db = appendOp(dst, &op.Tx[i], db, now)
-	}
+	dst, db = appendTx(dst, op.Tx, db, now)
 	return append(dst, "*1\r\n$4\r\nEXEC\r\n"...), db
 }
 

@@ -87,8 +87,9 @@ func (o outlet) message(holder *attempt, shard bool, channel, payload []byte) {
 	}
 }
 
-// publishCommand stands for PUBLISH and SPUBLISH in a transaction that writes. It is a read, so it
-// is not logged, and runs at its place among the writes on the replica that answers.
+// publishCommand stands for PUBLISH and SPUBLISH in a transaction that writes. It changes nothing, so
+// it counts as a read. From rules.LoggedMessages on, it is logged all the same, and runs on every
+// replica, so that the next primary can send the message if this one fails first.
 var publishCommand = &Command{Read: onRead(publishInTx), Level: rules.OrderedMessages, Forwardable: true, Spec: command.Spec{Name: "#PUBLISH", Arity: 4}}
 
 // PublishStep returns the step of a transaction that publishes a message when it commits. It
@@ -99,8 +100,10 @@ func PublishStep(shard bool, channel, payload []byte) Op {
 
 // publishInTx implements #publish shard channel payload.
 func publishInTx(c *frame) {
-	o := outletOf(c.m)
-	o.from = Source{} // the other replicas do not see it
+	o := outlet{c.m.source, c.m.messages, c.m.Events, c.m.Publish}
+	if !o.from.Level.Has(rules.LoggedMessages) {
+		o.from = Source{} // The other replicas do not see it.
+	}
 	o.message(c.holder(), string(c.Args[1]) == "\x01", c.Args[2], c.Args[3])
 	c.OK()
 }

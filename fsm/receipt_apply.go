@@ -141,7 +141,7 @@ func withReads(logged, sent *Op) (whole Op, ok bool) {
 	}
 	whole.Tx = make([]Op, len(steps))
 	for i, step := range steps {
-		if step.Cmd != nil && step.Cmd.Write != nil {
+		if step.Cmd != nil && step.Cmd.Write != nil || step.Cmd == publishCommand { // Tickets imply logged messages.
 			if len(writes) == 0 {
 				return whole, false
 			}
