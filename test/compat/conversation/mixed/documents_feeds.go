@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,7 +78,24 @@ type listener struct {
 	heard    versions
 	received versions // The number of messages with a version after from.
 	cached   versions // Zero if the document is not in the cache.
-	disorder error    // A message was repeated or late.
+	disorder error    // A message was repeated, late or skipped.
+
+	announced map[string]int // The last number of each series of announce.
+}
+
+// announce publishes numbered messages inside MULTI until ctx ends, as Celery announces results. It begins a
+// new series after a transaction that may not have run.
+func announce(ctx context.Context, s *Server, node int, pause time.Duration) {
+	series, n := rand.Uint64(), 0
+	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
+		n++
+		replies, err := exchange(conn, [][]string{{"MULTI"}, {"SET", tags[n%len(tags)] + "announced", "1"},
+			{"PUBLISH", documentChannel, fmt.Sprintf("series-%x %d", series, n)}, {"EXEC"}})
+		if err != nil || slices.ContainsFunc(replies, wire.Reply.IsError) {
+			series, n, replies = rand.Uint64(), 0, nil
+		}
+		return replies
+	})
 }
 
 // listen keeps a listener at one node until ctx ends. The last one stays open for finish.
@@ -87,7 +105,7 @@ func (d *documents) listen(ctx context.Context, s *Server, node int, pause time.
 		if err != nil {
 			continue
 		}
-		l := &listener{documents: d, server: s, conn: c}
+		l := &listener{documents: d, server: s, conn: c, announced: map[string]int{}}
 		_, err = Succeed(c, []string{"HELLO", "3"}, []string{"CLIENT", "TRACKING", "ON"})
 		if err == nil {
 			_, err = l.ask([]string{"SUBSCRIBE", documentChannel}, []string{"PING"})
@@ -157,6 +175,13 @@ func (l *listener) handle(push []string) {
 		words := strings.Fields(push[2])
 		i := documentIndex(words[0])
 		n, _ := strconv.Atoi(words[1]) // Zero is reported below.
+		if i < 0 {
+			if last := l.announced[words[0]]; last > 0 && n != last+1 {
+				l.disorder = fmt.Errorf("%s: message %d came after %d", words[0], n, last)
+			}
+			l.announced[words[0]] = n
+			return
+		}
 		if n <= l.heard[i] && !l.server.Cluster {
 			l.disorder = fmt.Errorf("%s: version %d came after %d", words[0], n, l.heard[i])
 		}

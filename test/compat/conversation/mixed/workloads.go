@@ -57,6 +57,9 @@ func (w *Workloads) Start(ctx context.Context, s *Server, pause time.Duration) {
 		}
 		if s.Certain && !s.Cluster {
 			run(func() { stayAdmitted(ctx, s, node, w.report) })
+			if f.Documents { // Their listeners check the messages. A crash must meet one in flight.
+				run(func() { announce(ctx, s, node, pause/20) })
+			}
 		}
 		if s.LongWait > 0 {
 			run(func() { w.queue.waitInVain(s, node) })
