@@ -5,7 +5,8 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 : "${DIST:?}" "${VERSION:?}" "${SOURCE_DATE_EPOCH:?}"
 
-nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+# v2.49.2 depends on an untagged version of github.com/anchore/ar, which not every module proxy has.
+nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 
 source scripts/progress.sh
 packaging/documents.sh "$DIST/share/doc"
