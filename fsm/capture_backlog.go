@@ -50,7 +50,7 @@ func (b Backlog) Growth(ops []Op) (n int64, declared bool) {
 	for i := range ops {
 		op := &ops[i]
 		switch {
-		case len(op.Tx) > 0 && op.Tx[0].Internal(): // A migration or a key lock, for example.
+		case len(op.Tx) > 0 && op.Tx[0].Internal() && op.Tx[0].Cmd != publishCommand: // A migration or a key lock, for example.
 		case op.Tx != nil:
 			more, named := b.Growth(op.Tx)
 			n, declared = n+more, declared || named

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/quorate/quorate/fsm/capture"
@@ -46,6 +47,9 @@ func TestBacklogEstimates(t *testing.T) {
 				ops, wantNamed, mayGrow = append(ops, op), wantNamed || named, mayGrow || named || undeclared
 			}
 			if r.IntN(3) == 0 {
+				if len(ops)%2 == 1 { // This step is internal, but the transaction is a client's.
+					ops = slices.Insert(ops, 0, PublishStep(false, []byte("channel"), []byte("message")))
+				}
 				ops = []Op{{Tx: ops, Slot: -1}}
 			}
 			backlog := s.leader.Captures().Backlogs()[0]
