@@ -217,7 +217,7 @@ func (h *Hub) emitLocked(m *message, caused time.Time) {
 	switch {
 	case !caused.IsZero() && !wants(h.listener.listeningSince()): // No local listener is that old.
 	case m.kind == kindResend:
-		h.inbox.beginResend(h.n.ID(), m.at, h.clients)
+		h.inbox.beginResend(m.at, h.clients)
 	default:
 		h.inbox.deliver(h.n.ID(), m, h.clients)
 	}

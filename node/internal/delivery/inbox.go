@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"maps"
+	"math"
 	"sync"
 
 	"github.com/quorate/quorate/internal/simulated"
@@ -21,23 +22,40 @@ import (
 type inbox struct {
 	mu      sync.Mutex
 	senders map[string]*sender
-	shards  map[uint32]delivered
+	shards  map[uint32]*delivered
 	pruned  *slots.Map
 	lapses  uint64 // How often this node may have missed messages.
 }
 
-// delivered is the last entry of a shard whose messages were delivered, and the node that sent them.
+// delivered describes the last entry of a shard of which a message has arrived. A primary can fail between
+// two messages of one entry, and the next one sends all of them again, in the same order. So the messages
+// are counted for each sender.
 type delivered struct {
 	Position
-	from   string
-	lapses uint64 // The value of inbox.lapses at that time.
+	count  int            // The messages of the entry that the clients have.
+	sent   map[string]int // How many of them each node has sent in its latest term.
+	lapses uint64         // The value of inbox.lapses when the last one was delivered.
 }
 
-// repeats reports whether a message was delivered before, from another primary or from the same one
-// in an earlier term. The time distinguishes a shard's log from that of an earlier shard with the
-// same ID.
-func (d delivered) repeats(at Position, from string) bool {
-	return at.Time <= d.Time && (at.Index < d.Index || at.Index == d.Index && from != d.from)
+// covers reports whether an entry is this one or an earlier one. The time distinguishes a shard's log from
+// that of an earlier shard with the same ID.
+func (d *delivered) covers(at Position) bool { return at.Time <= d.Time && at.Index <= d.Index }
+
+// advance begins the count for a later entry.
+func (d *delivered) advance(at Position) {
+	d.Position, d.count = at, 0
+	clear(d.sent)
+}
+
+// shardLocked returns the record of a shard.
+func (in *inbox) shardLocked(group uint32) *delivered {
+	if in.shards == nil {
+		in.shards = map[uint32]*delivered{}
+	}
+	if in.shards[group] == nil {
+		in.shards[group] = &delivered{sent: map[string]int{}}
+	}
+	return in.shards[group]
 }
 
 // deliver hands a message to the clients unless they have it, and returns the number of receivers.
@@ -48,18 +66,17 @@ func (in *inbox) deliver(from string, m *message, clients Clients) int64 {
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.shards[m.at.Group].repeats(m.at, from) {
+	d := in.shardLocked(m.at.Group)
+	if !d.covers(m.at) {
+		d.advance(m.at)
+	} else if m.at.Index < d.Index {
 		return 0
 	}
-	in.advanceLocked(m.at, from)
-	return clients.Deliver(m.kind, m.channel, m.payload)
-}
-
-func (in *inbox) advanceLocked(at Position, from string) {
-	if in.shards == nil {
-		in.shards = map[uint32]delivered{}
+	if d.sent[from]++; d.sent[from] <= d.count {
+		return 0
 	}
-	in.shards[at.Group] = delivered{at, from, in.lapses}
+	d.count, d.lapses = d.count+1, in.lapses
+	return clients.Deliver(m.kind, m.channel, m.payload)
 }
 
 // lapse records that this node may have missed messages, and disconnects its listeners.
@@ -81,24 +98,27 @@ func (in *inbox) lapse(clients Clients, reason string) {
 // The sender could leave out the messages from before the lapse, but clock skew would then lose
 // others. One case is not detected: if a delayed batch of the shard arrives after the last report
 // of a lapse, it looks like a message from after the lapse, and the old messages are accepted.
-func (in *inbox) beginResend(from string, last Position, clients Clients) {
+func (in *inbox) beginResend(last Position, clients Clients) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if d := in.shards[last.Group]; d.lapses != in.lapses && !d.repeats(last, from) {
-		in.advanceLocked(last, "")
+	d := in.shardLocked(last.Group)
+	if d.lapses == in.lapses {
+		return
+	}
+	if !d.covers(last) {
+		d.advance(last)
+		d.lapses = in.lapses
 		clients.Disconnect(reasonMissed)
 	}
+	d.count = math.MaxInt
 }
 
-// beginTerm is called when a node becomes a shard's primary, before it resends old messages. If the
-// same node sent the messages of the last entry in an earlier term, beginTerm forgets that sender,
-// so that repeats treats further messages of that entry as duplicates.
+// beginTerm is called when a node becomes a shard's primary, before it resends old messages. It may have
+// sent some of them in an earlier term.
 func (in *inbox) beginTerm(group uint32, primary string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if last, ok := in.shards[group]; ok && last.from == primary {
-		in.shards[group] = delivered{Position: last.Position, lapses: last.lapses}
-	}
+	delete(in.shardLocked(group).sent, primary)
 }
 
 // sender returns the receive state for a node, and forgets the nodes that are not in the slot map.
@@ -175,7 +195,7 @@ func (h *Hub) serveBatch(_ context.Context, from string, batch []byte) ([]byte, 
 			h.inbox.beginTerm(m.at.Group, from)
 			h.clients.NewPrimary(m.at.Group, from)
 		case kindResend:
-			h.inbox.beginResend(from, m.at, h.clients)
+			h.inbox.beginResend(m.at, h.clients)
 		case kindLapse:
 			// The sender reports a lapse of the named node. If that is another node, this one
 			// passes the report on when that node next announces its status.
