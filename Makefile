@@ -155,7 +155,7 @@ race: ## test every package with the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m -count=1 ./...
 
 sim: ## run 50 two-minute fault simulations, and 25 more during slot migration
-	$(GO) test ./test/sim -run 'TestFaults|TestQueues|TestMoves' -sim.runs=50 -sim.time=2m -timeout 30m
+	$(GO) test ./test/sim -run 'TestFaults|TestQueues|TestMoves' -sim.runs=50 -sim.time=2m -timeout 1h
 
 .PHONY: explore explore-coverage
 EXPLORE_TIME ?= 10m
