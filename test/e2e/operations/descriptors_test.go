@@ -27,8 +27,9 @@ func TestFewDescriptorsInCluster(t *testing.T) {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
 			limited := filepath.Join(t.TempDir(), "quorate")
 			e2e.Must(t, os.WriteFile(limited, fmt.Appendf(nil, "#!/bin/sh\nulimit -n %d\nexec '%s' \"$@\"\n", limit, binary), 0o700))
+			// As in Redis, a BGSAVE that finds no descriptor would stop all writes until the next save.
 			c := harness.New(t, harness.Options{Binary: limited, Args: []string{"--appendonly", "yes", "--enable-debug-command", "yes",
-				"--quorate-snapshot-log-bytes", "1mb"}})
+				"--quorate-snapshot-log-bytes", "1mb", "--stop-writes-on-bgsave-error", "no"}})
 			var release []func()
 			for i := range c.Len() {
 				// Clients get half of the descriptors, of which the test needs a few. Anyone can
