@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 )
@@ -121,6 +122,18 @@ func TestLeaseExpiresBetweenLocks(t *testing.T) {
 // A command waits for the keys of a transaction that is slow, but whose shards all answer.
 func TestSlowTransactionIsAwaited(t *testing.T) {
 	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		// A stall during the transfer of a new shard would leave that shard without a primary.
+		c.wait("each shard has its preferred primary", time.Minute, func() bool {
+			for i := range c.members {
+				n := c.nodeAt(i)
+				for id, g := range n.Groups() {
+					if mg := n.Map().Groups[id]; id != slots.FirstGroup && (mg == nil || (g.Serving() != 0) != (mg.Preferred == n.ID())) {
+						return false
+					}
+				}
+			}
+			return c.complete()
+		})
 		for _, member := range c.members {
 			member.stalled.Store(slices.Max(c.nodeAt(0).Map().GroupIDs()))
 			time.AfterFunc(8*time.Second, func() { member.stalled.Store(0) })
