@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/seeds"
 )
@@ -117,6 +119,50 @@ func TestForwardedPopOnce(t *testing.T) {
 			t.Errorf("the wait has ended with %d, %q, %v", end, reply, err)
 		}
 	})
+}
+
+// TestPopOutlastsMerge serves a blocked pop while its node is cut off, and then empties its shard. That
+// shard must stay until the node has found the element in its log, but not for a node that never returns.
+func TestPopOutlastsMerge(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newPlain(t)
+			defer c.close()
+			if _, err := c.nodeAt(0).Slots.SetShards(t.Context(), 2, 0); err != nil {
+				t.Fatal(err)
+			}
+			c.divided(2)
+			c.settled()
+			m := c.nodeAt(0).Map()
+			shard := m.Groups[m.Slots[hashslot.Of([]byte("jobs"))]]
+			if shard.ID == slots.FirstGroup {
+				t.Fatal("the list is in the shard that stays")
+			}
+			away := slices.IndexFunc([]int{0, 1, 2}, func(i int) bool {
+				return c.nodeAt(i).ID() != shard.Leader && c.nodeAt(i).ID() != m.Groups[slots.FirstGroup].Leader
+			})
+			w, other := c.awaitJob(t, away), (away+1)%3
+			c.net.Isolate(c.members[away].name)
+			if got := <-c.later(other, "RPUSH jobs job"); got != ":1\r\n" {
+				t.Fatalf("RPUSH got %q", got)
+			}
+			c.wait("the merge begins", time.Minute, func() bool {
+				_, err := c.nodeAt(other).Slots.SetShards(t.Context(), 1, 0)
+				return err == nil
+			})
+			if !returns {
+				c.wait("the shard is removed", 3*time.Minute, func() bool { return !c.nodeAt(other).Map().Sharded() })
+				return
+			}
+			time.Sleep(30 * time.Second)
+			c.net.Rejoin(c.members[away].name)
+			c.wait("the wait ends", time.Minute, w.Ended)
+			if end, reply, err := w.Result(); end != fsm.Served || string(reply) != "*2\r\n$4\r\njobs\r\n$3\r\njob\r\n" {
+				t.Errorf("the wait has ended with %d, %q, %v", end, reply, err)
+			}
+			c.wait("the shard is removed", 20*time.Second, func() bool { return !c.nodeAt(other).Map().Sharded() })
+		})
+	}
 }
 
 // awaitJob blocks a client of a node in BLPOP on the list jobs.

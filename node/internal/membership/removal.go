@@ -341,7 +341,8 @@ func (rm *Removal) beginAlone(id string, own []slots.Range) error {
 // first shard guarantees that.
 func (rm *Removal) checkRemovable(m *slots.Map, id string) error {
 	if node := m.Nodes[id]; m.Sharded() && node != nil && !node.Witness && !node.Leaving && m.DataNodes(id) == 2 {
-		return errors.New(migration.PairHasOneShard + `. Add another node first, or merge the shards with "quorate cluster shards 1"`)
+		return errors.New(migration.PairHasOneShard + `. Add another node first, or merge the shards with "quorate cluster shards 1". ` +
+			"If a node is unreachable, the emptied shards remain for two minutes after the merge")
 	}
 	return nil
 }

@@ -24,6 +24,8 @@ type Moves struct {
 	steps         *ActiveSteps // Migration steps in progress.
 	settledGroups settledGroups
 	underWay      movesUnderWay // Progress of each migration.
+	idle          stopwatches   // How long each shard has had no slots.
+	unneeded      stopwatches   // How long it has also waited for no replica.
 	imports       atomic.Uint64 // Counts the imports that this node's shards have begun.
 }
 
@@ -57,7 +59,6 @@ type settledGroups struct {
 	running map[uint32]bool
 	settled map[uint32]settledAt
 	moving  map[uint32]bool
-	idle    map[uint32]time.Time // Since when each shard has had no slots.
 	ready   map[string]time.Time // Since when each ticket for empty slots has been open.
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
-	"github.com/quorate/quorate/store"
 )
 
 // A plain-mode server starts with one shard, and can divide its keys among several by slot (see
@@ -142,48 +141,3 @@ func (s *Slots) PlaceLeaders(ctx context.Context, p slots.Placement) error {
 // shardsPerNode is the maximum number of replicas on a node. An empty shard costs a megabyte, some
 // goroutines and a few messages per second.
 const shardsPerNode = 64
-
-// dissolveAfter is how long a shard is kept after losing its last slot. Nodes with a stale map may
-// still send it commands, which it must redirect.
-const dissolveAfter = 5 * time.Second
-
-// dissolve removes a shard that this node leads once it is no longer needed: it neither has nor is
-// receiving slots (Idle) and, in cluster mode, its preferred primary keeps another shard (Spare).
-// It reports whether the removal is still pending.
-func (mvs *Moves) dissolve(ctx context.Context, m *slots.Map, g *store.Group) (later bool) {
-	needless := m.Idle
-	if mvs.n.ClusterMode() {
-		needless = m.Spare
-	}
-	if idle := needless(g.ID()); mvs.settledGroups.idleFor(g.ID(), idle) < dissolveAfter || !idle {
-		return idle
-	}
-	// Keep the shard while it has pending write-backs (Debts) or key locks (Loans) of cross-shard
-	// transactions, or undelivered changes of a capture (CHANGES). Otherwise, other shards would
-	// never learn the outcome of those transactions, or get those changes.
-	if len(g.Participant.Debts())+len(g.Participant.Loans())+len(undelivered(g)) > 0 {
-		return true
-	}
-	mvs.n.Log.Info("removing a shard that has no slots", "group", g.ID())
-	mvs.n.TryPropose(ctx, slots.Change{Dissolve: g.ID()})
-	return false
-}
-
-// idleFor records whether a shard is idle, and returns how long this node has seen it idle.
-func (t *settledGroups) idleFor(group uint32, idle bool) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !idle {
-		delete(t.idle, group)
-		return 0
-	}
-	since, known := t.idle[group]
-	if !known {
-		if t.idle == nil {
-			t.idle = map[uint32]time.Time{}
-		}
-		since = time.Now()
-		t.idle[group] = since
-	}
-	return time.Since(since)
-}
