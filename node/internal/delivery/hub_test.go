@@ -30,11 +30,11 @@ type testNode struct {
 	disconnected atomic.Bool
 	left         atomic.Bool // The subscriber has gone.
 	deliver      func()      // If set, it is called instead of recording a message.
+	freezes      atomic.Bool // The next call to another node is delayed, as if the process were frozen.
 }
 
 func (n *testNode) ID() string                { return n.id }
 func (n *testNode) Map() *slots.Map           { return n.m }
-func (n *testNode) Mux() *peer.Mux            { return n.mux }
 func (n *testNode) OneServer() bool           { return true }
 func (n *testNode) Removed() bool             { return false }
 func (n *testNode) Primary() string           { return "a" }
@@ -44,6 +44,13 @@ func (n *testNode) Answer([]byte) int64       { return 0 }
 func (n *testNode) NewPrimary(uint32, string) {}
 func (n *testNode) Listening() bool           { return !n.left.Load() }
 func (n *testNode) Disconnect(string)         { n.disconnected.Store(true) }
+
+func (n *testNode) Mux() *peer.Mux {
+	if n.freezes.Swap(false) {
+		time.Sleep(ackLimit + time.Second)
+	}
+	return n.mux
+}
 
 func (n *testNode) Deliver(_ Kind, _, payload []byte) int64 {
 	if n.deliver != nil {
@@ -102,6 +109,21 @@ func TestReturningPrimaryRepeatsNothing(t *testing.T) {
 			if !slices.Equal(n.received, want) {
 				t.Errorf("the subscriber at %s has received %q", n.id, n.received)
 			}
+		}
+	})
+}
+
+// TestFrozenSenderBlamesNobody lets a batch's time limit pass while its sender is frozen.
+func TestFrozenSenderBlamesNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startIdleNodes(t, "a", "b")
+		sender, receiver := nodes[0], nodes[1]
+		receiver.hub.Listen()
+		sender.freezes.Store(true)
+		sender.hub.Publish(Published, []byte("channel"), []byte("late"))
+		time.Sleep(2 * heartbeat) // The receiver would learn of a lapse in this time.
+		if receiver.disconnected.Load() || !slices.Equal(receiver.received, []string{"late"}) {
+			t.Errorf("the subscriber has received %q; disconnected: %v", receiver.received, receiver.disconnected.Load())
 		}
 	})
 }

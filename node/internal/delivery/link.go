@@ -255,21 +255,31 @@ func (h *Hub) send(l *link) {
 	l.sending = false
 }
 
-// call sends one batch. It tries a second time if the connection breaks; the receiver recognizes a
-// batch that it has delivered.
+// call sends one batch. It tries a second time if the connection breaks, or if this process was frozen
+// when the time limit passed. The receiver recognizes a batch that it has delivered.
 func (h *Hub) call(node string, batch []byte, limit time.Duration) (answer []byte, err error) {
 	to := h.n.Map().Nodes[node]
 	if to == nil {
 		return nil, errRemoved
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	answer, err = h.n.Mux().Call(ctx, node, to.PeerAddr(), svcBatch, batch)
-	if err != nil && ctx.Err() == nil && !errors.Is(err, peer.ErrTimeout) {
-		answer, err = h.n.Mux().Call(ctx, node, to.PeerAddr(), svcBatch, batch)
+	try := func(deadline time.Time) ([]byte, error) {
+		ctx, cancel := context.WithDeadline(context.Background(), deadline)
+		defer cancel()
+		return h.n.Mux().Call(ctx, node, to.PeerAddr(), svcBatch, batch)
+	}
+	deadline := time.Now().Add(limit)
+	answer, err = try(deadline)
+	switch late := time.Since(deadline); {
+	case err != nil && late > frozenAfter:
+		return try(time.Now().Add(limit))
+	case err != nil && late < 0 && !errors.Is(err, peer.ErrTimeout):
+		return try(deadline)
 	}
 	return answer, err
 }
+
+// frozenAfter is how long after its time limit a call must return to show that this process was frozen.
+const frozenAfter = 100 * time.Millisecond
 
 // serveAnnounce implements svcAnnounce, by which another node announces its status. The response
 // identifies this process, and has the number of lapses on the link to that node.
