@@ -226,9 +226,8 @@ func (f *Group) replica() *store.Group { return f.fw.n.Replica(f.id) }
 
 // remoteWatch identifies a local session's watch that is registered at another node.
 type remoteWatch struct {
-	node      string
-	number    uint64
-	confirmed bool // That node has acknowledged at least one key.
+	node   string
+	number uint64
 }
 
 // retryLimit is how long a command may wait for a primary. It allows for several elections.

@@ -74,8 +74,8 @@ func (wp *watchParts) take(w *fsm.Watch) map[uint32]*fsm.Watch {
 	return parts
 }
 
-// Watch implements transport.Group. It breaks the watch if the slot map's epoch changes during the
-// call, because changes to migrated keys could go unnoticed.
+// Watch implements transport.Group. It breaks the watch if a key moves to another shard during the
+// call, because changes to it could go unnoticed.
 func (s *Shards) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 	m := s.fw.n.Map()
 	if !m.Sharded() {
@@ -95,7 +95,9 @@ func (s *Shards) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 			return err
 		}
 	}
-	if s.fw.n.Map().Epoch != m.Epoch {
+	now := s.fw.n.Map()
+	moved := func(key []byte) bool { slot := hashslot.Of(key); return now.Slots[slot] != m.Slots[slot] }
+	if now.Epoch != m.Epoch && slices.ContainsFunc(keys, moved) {
 		w.Break()
 	}
 	return nil

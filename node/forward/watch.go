@@ -35,17 +35,13 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 	}, func(to *slots.Node) error {
 		f.mu.Lock()
 		held, there := f.watches[w]
+		f.mu.Unlock()
 		switch {
 		case there && held.node != to.ID, !there && w.Any():
 			w.Break() // The earlier keys were watched at another primary.
 		case !there:
 			held = remoteWatch{node: to.ID, number: f.fw.next.Add(1)}
-			if f.watches == nil {
-				f.watches = map[*fsm.Watch]remoteWatch{}
-			}
-			f.watches[w] = held
 		}
-		f.mu.Unlock()
 		f.noteWatched(w, there, db, keys)
 		if w.Dirty() {
 			return nil // The transaction will abort anyway.
@@ -55,15 +51,18 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		created, err := f.call(ctx, to, SvcWatch, appendWatch(nil, held.number, db, keys))
 		// The primary drops its watches with the connection. If it has acknowledged this watch
 		// before and now reports it as newly created, the watch lacks the earlier keys.
-		if held.confirmed && (err != nil || len(created) > 0) {
+		if there && (err != nil || len(created) > 0) {
 			w.Break()
 		}
 		if err != nil {
+			f.dropRemote(held) // A watch that has not begun can begin at the next primary.
 			return forwardError(err)
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		held.confirmed = true
+		if f.watches == nil {
+			f.watches = map[*fsm.Watch]remoteWatch{}
+		}
 		f.watches[w] = held
 		return nil
 	})
@@ -82,8 +81,15 @@ func (f *Group) Unwatch(w *fsm.Watch) {
 		g.Unwatch(w)
 	}
 	*w = fsm.Watch{} // The session has no transaction in flight, and may reuse the watch.
-	if to := f.fw.n.Map().Nodes[held.node]; there && to != nil {
-		// Best effort: the primary also drops the watch when the connection closes.
+	if there {
+		f.dropRemote(held)
+	}
+}
+
+// dropRemote tells another node to drop a watch. That may fail, because the node also drops it when
+// the connection closes.
+func (f *Group) dropRemote(held remoteWatch) {
+	if to := f.fw.n.Map().Nodes[held.node]; to != nil {
 		f.send(to, SvcUnwatch, binary.BigEndian.AppendUint64(nil, held.number), time.Second, func([]byte, error) {})
 	}
 }

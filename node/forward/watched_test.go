@@ -3,6 +3,7 @@ package forward
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
@@ -61,6 +62,37 @@ func TestWatchAcrossSplit(t *testing.T) {
 					t.Errorf("node %s with %v shards: %d keys, broken: %v", n.name, shards, len(p.Keys), p.Broken)
 				}
 			}
+		})
+	}
+}
+
+// TestWatchHeldThroughFailover sends WATCH to a primary that has lost its role. The watch begins at the
+// next one, so the transaction must run.
+func TestWatchHeldThroughFailover(t *testing.T) {
+	for next := range 2 { // The client's own node, or another.
+		withCluster(t, rules.Newest, func(t *testing.T, c cluster) {
+			tx, sessions := parse("INCR {b}n; GET a"), c[0].fw.Sessions()
+			tx.Watch = &fsm.Watch{}
+			for _, n := range c {
+				n.leads.Store(false)
+				n.leader.Store(c[2].fakeNode)
+			}
+			time.AfterFunc(time.Second, func() {
+				m := c[0].m.Clone()
+				m.Epoch++ // The slot map records each new primary.
+				c[0].staleMap.Store(m)
+				c[next].leads.Store(true)
+				for _, n := range c {
+					n.leader.Store(c[next].fakeNode)
+				}
+			})
+			if err := sessions.Watch(tx.Watch, 0, [][]byte{[]byte("b")}); err != nil {
+				t.Fatal(err)
+			}
+			if got := c[0].send(tx)[0]; got == "*-1" {
+				t.Errorf("with node %d as the next primary, EXEC replies null", next)
+			}
+			sessions.Unwatch(tx.Watch)
 		})
 	}
 }
