@@ -15,5 +15,6 @@
 //
 // A node that does not acknowledge in time is dropped, and misses messages. Its clients must know
 // that, so it disconnects them when a sender reports the lapse, or when it is cut off from the others.
-// After a lapse, it may also disconnect them instead of accepting old messages (inbox.beginResend).
+// After a lapse, it may also disconnect them instead of accepting old messages (inbox.beginResend). A
+// sender that is itself cut off first tries to deliver its clients' messages late (hold.go).
 package delivery

@@ -178,7 +178,11 @@ func (h *Hub) Publish(kind Kind, channel, payload []byte) int64 {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.awaitLocked(sent)
+	for _, t := range sent {
+		for t.link.acked < t.upTo && !t.link.held {
+			h.progress.Wait()
+		}
+	}
 	return local + remote
 }
 

@@ -22,6 +22,7 @@ type testNode struct {
 	t   *testing.T
 	id  string
 	m   *slots.Map
+	net *simnet.Net
 	mux *peer.Mux
 	hub *Hub
 
@@ -70,7 +71,7 @@ func startIdleNodes(t *testing.T, ids ...string) (nodes []*testNode) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := &testNode{t: t, id: id, m: m, mux: mux}
+		n := &testNode{t: t, id: id, m: m, net: network, mux: mux}
 		n.hub, nodes = New(n, n, hclog.NewNullLogger()), append(nodes, n)
 		n.hub.Offer()
 		t.Cleanup(func() { mux.Close(); n.tasks.Wait() })

@@ -59,6 +59,7 @@ type link struct {
 	receipts []receipt // for the counted messages that are queued or in flight
 	batches  uint64    // sent so far
 	sending  bool      // a goroutine empties the queue
+	held     bool      // This node is cut off, and Publish does not wait (hold.go).
 
 	// Counts of messages.
 	queued, taken, acked uint64
@@ -148,8 +149,10 @@ func (l *link) timeout(bytes int) time.Duration {
 	if l.state == listening {
 		left = min(max(ackLimit+heartbeat-time.Since(l.heard), heartbeat), ackLimit)
 	}
-	return left + time.Duration(bytes)*time.Second/slowest
+	return left + transferTime(bytes)
 }
+
+func transferTime(bytes int) time.Duration { return time.Duration(bytes) * time.Second / slowest }
 
 // offerLocked queues a message for a node that may have listeners, and reports whether it did. For
 // a dropped node, it instead repeats the report of the lapse from time to time, and probes whether
@@ -239,6 +242,9 @@ func (h *Hub) send(l *link) {
 		h.mu.Unlock()
 		answer, err := h.call(l.node, batch, limit)
 		h.mu.Lock()
+		if err != nil {
+			answer, err = h.holdLocked(l, batch, err)
+		}
 		r := wire.Reader{Rest: answer}
 		s := readStatus(&r)
 		switch {

@@ -1,0 +1,80 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/internal/retry"
+)
+
+// A node that is cut off cannot deliver what its clients publish. If it dropped those messages, the
+// healthy nodes would disconnect their subscribers when it returns, and Celery workers would then run
+// tasks twice. It therefore holds the messages, and delivers them late.
+//
+// Only the messages of Publish can be late. Those of a shard must stay in commit order, so a link that
+// has one is dropped as usual. So is the link to a silent node if the sender reaches a majority,
+// because that node would get the late messages of several senders in any order.
+//
+// The alternative was to treat PUBLISH as a write, which fails during an outage. But Redis accepts it
+// at a replica without a primary, and many programs never check its reply.
+
+// holdLimit is how long a node that is cut off keeps trying to deliver its messages.
+const holdLimit = time.Minute
+
+// holdLocked is called when a batch has failed with err. If this node is cut off, it repeats the batch
+// until that succeeds or must be given up. It releases the lock meanwhile.
+func (h *Hub) holdLocked(l *link, batch []byte, err error) (answer []byte, _ error) {
+	listeners, until := l.status, time.Now().Add(holdLimit)
+	mayHold := func() bool {
+		return l.state == listening && l.status == listeners && l.awaited <= l.acked && time.Now().Before(until)
+	}
+	if !mayHold() || !h.cutOffLocked(l) {
+		return nil, err
+	}
+	l.held = true
+	defer func() { l.held = false }()
+	h.progress.Broadcast()
+	for running := true; running && err != nil && !errors.Is(err, errRemoved) && mayHold(); {
+		h.mu.Unlock()
+		if answer, err = h.call(l.node, batch, ackLimit+transferTime(len(batch))); err != nil {
+			running = retry.SleepOrStop(context.Background(), h.n.Stopping(), holdPause)
+		}
+		h.mu.Lock()
+	}
+	return answer, err
+}
+
+// holdPause is the pause between two attempts to send a held batch.
+const holdPause = 100 * time.Millisecond
+
+// cutOffLocked reports whether this node reaches no majority, given that the node of a link is silent.
+// The primary of a pair is never the one that is cut off. It releases the lock while it asks the others.
+func (h *Hub) cutOffLocked(silent *link) bool {
+	m := h.n.Map()
+	var others []string
+	for id := range h.links {
+		if id != silent.node && m.Nodes[id] != nil {
+			others = append(others, id)
+		}
+	}
+	h.mu.Unlock()
+	defer h.mu.Lock()
+	if len(others) == 0 {
+		return h.n.Primary() != h.n.ID()
+	}
+	answers := make(chan bool, len(others))
+	for _, id := range others {
+		empty := appendNumbers(nil, h.run, 0) // Real batches are numbered from 1.
+		h.n.Mux().Go(id, m.Nodes[id].PeerAddr(), svcBatch, empty, heartbeat, func(_ []byte, err error) { answers <- err == nil })
+	}
+	reached, nodes := 1, len(others)+2
+	for range others {
+		if <-answers {
+			if reached++; 2*reached > nodes {
+				return false
+			}
+		}
+	}
+	return true
+}
