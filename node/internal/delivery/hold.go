@@ -22,14 +22,22 @@ import (
 // holdLimit is how long a node that is cut off keeps trying to deliver its messages.
 const holdLimit = time.Minute
 
-// holdLocked is called when a batch has failed with err. If this node is cut off, it repeats the batch
-// until that succeeds or must be given up. It releases the lock meanwhile.
-func (h *Hub) holdLocked(l *link, batch []byte, err error) (answer []byte, _ error) {
+// repeatLocked is called when a batch has failed with err. If this node is cut off, it repeats the batch
+// until that succeeds or must be given up, and otherwise once. It releases the lock meanwhile.
+func (h *Hub) repeatLocked(l *link, batch []byte, err error) (answer []byte, _ error) {
+	if l.state != listening {
+		return nil, err
+	}
 	listeners, until := l.status, time.Now().Add(holdLimit)
 	mayHold := func() bool {
 		return l.state == listening && l.status == listeners && l.awaited <= l.acked && time.Now().Before(until)
 	}
-	if !mayHold() || !h.cutOffLocked(l) {
+	if !h.cutOffLocked(l) {
+		h.mu.Unlock()
+		defer h.mu.Lock()
+		return h.callAfresh(l.node, batch, err)
+	}
+	if !mayHold() {
 		return nil, err
 	}
 	l.held = true
@@ -43,6 +51,32 @@ func (h *Hub) holdLocked(l *link, batch []byte, err error) (answer []byte, _ err
 		h.mu.Lock()
 	}
 	return answer, err
+}
+
+// callAfresh repeats a batch that has failed with cause, because this node's network may only just have
+// returned. It uses a new connection, since TCP waits for seconds before it resends on the old one.
+func (h *Hub) callAfresh(node string, batch []byte, cause error) ([]byte, error) {
+	to := h.n.Map().Nodes[node]
+	if to == nil {
+		return nil, errRemoved
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), heartbeat)
+	defer cancel()
+	answers := make(chan []byte, 1)
+	// Owned by Node. Connecting can outlast ctx, but has its own time limit. Close waits.
+	started := h.n.Spawn(func() {
+		defer cancel()
+		if answer, err := h.n.Mux().CallApart(ctx, node, to.PeerAddr(), svcBatch, batch); err == nil {
+			answers <- answer
+		}
+	})
+	if started {
+		<-ctx.Done()
+	}
+	if len(answers) == 0 {
+		return nil, cause
+	}
+	return <-answers, nil
 }
 
 // holdPause is the pause between two attempts to send a held batch.

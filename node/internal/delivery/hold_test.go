@@ -16,11 +16,10 @@ func TestMessagesDuringPartition(t *testing.T) {
 		logged   bool // The first message comes from a shard.
 		stays    bool
 	}{
-		"the sender is cut off":         {isolated: "c", lasts: 20 * time.Second, stays: true},
-		"the sender is cut off briefly": {isolated: "c", lasts: 3 * time.Second, stays: true},
-		"the sender stays cut off":      {isolated: "c", lasts: 2 * holdLimit},
-		"a shard's message is late":     {isolated: "c", lasts: 20 * time.Second, logged: true},
-		"the receiver is cut off":       {isolated: "b", lasts: 3 * time.Second},
+		"the sender is cut off":     {isolated: "c", lasts: 20 * time.Second, stays: true},
+		"the sender stays cut off":  {isolated: "c", lasts: 2 * holdLimit},
+		"a shard's message is late": {isolated: "c", lasts: 20 * time.Second, logged: true},
+		"the receiver is cut off":   {isolated: "b", lasts: 4 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -43,6 +42,23 @@ func TestMessagesDuringPartition(t *testing.T) {
 					t.Errorf("the subscriber has received %q; disconnected: %v", receiver.received, receiver.disconnected.Load())
 				}
 			})
+		})
+	}
+}
+
+// TestShortPartitions lets a sender return at any time around a batch's time limit.
+func TestShortPartitions(t *testing.T) {
+	for lasts := time.Second; lasts < 2*ackLimit; lasts += 70 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := startNodes(t, "a", "b", "c")
+			receiver, sender := nodes[1], nodes[2]
+			sender.net.Isolate("c")
+			time.AfterFunc(lasts, func() { sender.net.Rejoin("c") })
+			sender.hub.Publish(Published, []byte("channel"), []byte("late"))
+			time.Sleep(4 * ackLimit)
+			if receiver.disconnected.Load() || !slices.Equal(receiver.received, []string{"late"}) {
+				t.Errorf("after %v, the subscriber has received %q; disconnected: %v", lasts, receiver.received, receiver.disconnected.Load())
+			}
 		})
 	}
 }

@@ -115,7 +115,7 @@ func (l *link) learn(s status) {
 	case !s.listening() && l.state != idle:
 		l.state, l.since = idle, time.Time{}
 		// Messages stop now. If the node gets listeners again and its announcement is late, the
-		// changed count tells it that they may have missed some.
+		// count tells it that they may have missed some (listener.hear).
 		l.lapses++
 	case s.listening() && (l.state != listening || s != l.status):
 		if l.state == dropped {
@@ -243,7 +243,7 @@ func (h *Hub) send(l *link) {
 		answer, err := h.call(l.node, batch, limit)
 		h.mu.Lock()
 		if err != nil {
-			answer, err = h.holdLocked(l, batch, err)
+			answer, err = h.repeatLocked(l, batch, err)
 		}
 		r := wire.Reader{Rest: answer}
 		s := readStatus(&r)
