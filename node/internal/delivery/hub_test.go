@@ -21,7 +21,7 @@ import (
 type testNode struct {
 	t   *testing.T
 	id  string
-	m   *slots.Map
+	m   atomic.Pointer[slots.Map]
 	net *simnet.Net
 	mux *peer.Mux
 	hub *Hub
@@ -35,7 +35,7 @@ type testNode struct {
 }
 
 func (n *testNode) ID() string                { return n.id }
-func (n *testNode) Map() *slots.Map           { return n.m }
+func (n *testNode) Map() *slots.Map           { return n.m.Load() }
 func (n *testNode) OneServer() bool           { return true }
 func (n *testNode) Removed() bool             { return false }
 func (n *testNode) Primary() string           { return "a" }
@@ -71,7 +71,8 @@ func startIdleNodes(t *testing.T, ids ...string) (nodes []*testNode) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := &testNode{t: t, id: id, m: m, net: network, mux: mux}
+		n := &testNode{t: t, id: id, net: network, mux: mux}
+		n.m.Store(m)
 		n.hub, nodes = New(n, n, hclog.NewNullLogger()), append(nodes, n)
 		n.hub.Offer()
 		t.Cleanup(func() { mux.Close(); n.tasks.Wait() })

@@ -16,6 +16,10 @@ import (
 // Each response counts the lapses, the times that the other node may have failed to deliver to this
 // one. After a new lapse, this node disconnects its listeners, so that they do not miss messages
 // without noticing. The count is per run, a number that identifies the other node's process.
+//
+// A node that is unreachable when the first listener arrives sends it nothing until it learns of it. That
+// is a lapse only if the node is a shard's primary, or stays one for longer than its successor can resend.
+// What its clients publish merely begins later, so a node that returns disconnects nobody for that.
 
 // linger is how long a node still asks for messages after its last listener has gone, so that clients
 // that subscribe briefly do not each wait for a round of announcements.
@@ -45,7 +49,9 @@ type listener struct {
 type contact struct {
 	told        uint64 // The epoch of the last completed or failed announcement.
 	asked       uint64 // The epoch of the announcement in flight, or 0.
+	answered    uint64 // The epoch of the last announcement that got a response.
 	failed      bool   // The last announcement got no response.
+	led         bool   // The node was a primary when it had not responded for backlogAge.
 	run, lapses uint64 // From the last response; see svcAnnounce.
 }
 
@@ -207,14 +213,29 @@ func (l *listener) hear(node string, epoch uint64, answer []byte, err error) {
 	// old messages that would reach the next listener out of order.
 	exposed = exposed || c.told == epoch
 	c.asked, c.told, c.failed = 0, max(c.told, epoch), err != nil || r.Bad
-	if !c.failed {
-		l.missed = l.missed || exposed && lapses > 0 && (run != c.run || lapses != c.lapses)
-		c.run, c.lapses = run, lapses
+	if c.failed {
+		c.led = c.led || time.Since(l.since) > backlogAge && leadsShard(l.n.Map(), node)
+	} else {
+		lapsed := run != c.run || lapses != c.lapses
+		if c.answered != epoch {
+			lapsed = c.led || leadsShard(l.n.Map(), node)
+		}
+		l.missed = l.missed || exposed && lapses > 0 && lapsed
+		c.run, c.lapses, c.answered, c.led = run, lapses, epoch, false
 	}
 	l.answered.Broadcast()
 	if l.missed || c.told != l.status.epoch {
 		l.poke()
 	}
+}
+
+func leadsShard(m *slots.Map, node string) bool {
+	for _, g := range m.Groups {
+		if g.Leader == node {
+			return true
+		}
+	}
+	return false
 }
 
 // isolated reports whether this node reaches neither the server's primary nor a majority of the
