@@ -72,6 +72,17 @@ func TestWatchExtendedAfterReconnect(t *testing.T) {
 	}
 }
 
+// TestUnansweredWatchIsNotUncertain checks the error of a WATCH, which has no effect to be in doubt about.
+func TestUnansweredWatchIsNotUncertain(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		primary.mux.Handle(SvcWatch, func(context.Context, string, []byte) ([]byte, error) { return nil, errors.New("lost") })
+		err := follower.fw.Group().Watch(&fsm.Watch{}, 0, [][]byte{[]byte("key")})
+		if err == nil || errors.Is(err, store.ErrUncertain) {
+			t.Errorf("WATCH has failed with %v", err)
+		}
+	})
+}
+
 func TestEndOfWaitIsLost(t *testing.T) {
 	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
 		primary.loseFirst(SvcEndWait)

@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"time"
 
@@ -56,7 +57,10 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		}
 		if err != nil {
 			f.dropRemote(held) // A watch that has not begun can begin at the next primary.
-			return forwardError(err)
+			if err = forwardError(err); errors.Is(err, store.ErrUncertain) {
+				return store.ErrNotLeader // Nothing was executed.
+			}
+			return err
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
