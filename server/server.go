@@ -304,7 +304,6 @@ func (s *server) run(ctx context.Context) error {
 		close(readyToServe)
 		<-ctx.Done()
 		process.Milestone(log, "stopping: handing leadership over")
-		s.running.EndAll(nil)
 	}
 	return err
 }
@@ -332,6 +331,7 @@ func (s *server) close() error {
 	if err := s.place.Leaves(); err != nil {
 		log.Warn("cannot mark the data directory for the next server while this one shuts down", "error", err)
 	}
+	defer s.limitScripts().Stop()
 	s.handOver()
 	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
@@ -370,6 +370,16 @@ func (s *server) close() error {
 	err = errors.Join(err, n.Close())
 	process.Milestone(log, "stopped")
 	return err
+}
+
+// limitScripts kills the scripts outside the log when the returned timer fires. They get as much time as
+// other commands, unless one of them is already causing -BUSY.
+func (s *server) limitScripts() *time.Timer {
+	limit := drainTimeout
+	if busyWith(s.running, s.cfg)() != "" {
+		limit = 0
+	}
+	return time.AfterFunc(limit, func() { s.running.EndAll(nil) })
 }
 
 // handOver moves clients and primaries to other nodes, if there are any.

@@ -303,6 +303,31 @@ func TestPlannedStopLosesNothing(t *testing.T) {
 	}
 }
 
+// TestPlannedStopLetsScriptsFinish stops a primary that is nearly always running a script outside the log.
+// It needs real processes, because a script takes no simulated time.
+func TestPlannedStopLetsScriptsFinish(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		c := startShards(t, nodes, 1)
+		primary := e2e.LeaderOf(t, c)
+		advance, stop := repeat(t, c.Addr((primary+1)%nodes), []func(*wire.Conn) error{func(conn *wire.Conn) error {
+			conn.Send("EVAL", "for i = 1, 1e7 do end return 1", "0")
+			if err := conn.Flush(); err != nil {
+				return err
+			}
+			r, err := conn.Receive()
+			if r.IsError() {
+				t.Errorf("with %d nodes, the script got %q", nodes, flat(r))
+			}
+			return err
+		}})
+		advance()
+		e2e.Must(t, c.Terminate(primary))
+		if err := stop(); err != nil && nodes > 1 {
+			t.Errorf("a client of another node: %v", err)
+		}
+	}
+}
+
 // TestBlockedReadKeepsItsPosition adds an entry to each stream while the primary of blocked readers fails.
 func TestBlockedReadKeepsItsPosition(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
