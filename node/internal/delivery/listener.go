@@ -50,8 +50,8 @@ type contact struct {
 	told        uint64 // The epoch of the last completed or failed announcement.
 	asked       uint64 // The epoch of the announcement in flight, or 0.
 	answered    uint64 // The epoch of the last announcement that got a response.
+	led         uint64 // The last epoch for which it was silent, and a primary, after backlogAge.
 	failed      bool   // The last announcement got no response.
-	led         bool   // The node was a primary when it had not responded for backlogAge.
 	run, lapses uint64 // From the last response; see svcAnnounce.
 }
 
@@ -214,14 +214,16 @@ func (l *listener) hear(node string, epoch uint64, answer []byte, err error) {
 	exposed = exposed || c.told == epoch
 	c.asked, c.told, c.failed = 0, max(c.told, epoch), err != nil || r.Bad
 	if c.failed {
-		c.led = c.led || time.Since(l.since) > backlogAge && leadsShard(l.n.Map(), node)
+		if time.Since(l.since) > backlogAge && leadsShard(l.n.Map(), node) {
+			c.led = epoch
+		}
 	} else {
 		lapsed := run != c.run || lapses != c.lapses
 		if c.answered != epoch {
-			lapsed = c.led || leadsShard(l.n.Map(), node)
+			lapsed = c.led == epoch || leadsShard(l.n.Map(), node)
 		}
 		l.missed = l.missed || exposed && lapses > 0 && lapsed
-		c.run, c.lapses, c.answered, c.led = run, lapses, epoch, false
+		c.run, c.lapses, c.answered = run, lapses, epoch
 	}
 	l.answered.Broadcast()
 	if l.missed || c.told != l.status.epoch {
