@@ -322,6 +322,7 @@ func (g *Group) onLeader(ctx context.Context, term uint64) error {
 	g.mu.Lock()
 	g.machine.Waiting.BreakWatches() // this node cannot know whether the keys changed
 	g.mu.Unlock()
+	g.countReplicas()
 	if g.opt.OnLeader != nil {
 		return g.opt.OnLeader(ctx, g)
 	}

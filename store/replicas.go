@@ -23,21 +23,46 @@ type lastContacts struct {
 
 // LookForReplicas asks the other replicas, learners included, and waits until
 // they have answered or had the time to.
-func (g *Group) LookForReplicas() {
-	var wg sync.WaitGroup
-	for _, s := range g.members() {
+func (g *Group) LookForReplicas() { g.askReplicas(func() bool { return false }) }
+
+// askReplicas is like LookForReplicas, but stops waiting once enough returns true.
+func (g *Group) askReplicas(enough func() bool) {
+	members := g.members()
+	answers, asked := make(chan struct{}, len(members)), 0
+	for _, s := range members {
 		if s.ID == g.id || !g.serves(s) {
 			continue
 		}
-		wg.Add(1)
+		asked++
 		g.trans.AskStatus(s.ID, s.Address, g.Replica.opt.Timeout, func(_ Status, err error) {
-			defer wg.Done()
 			if err == nil {
 				g.lastContacts.note(s.ID)
 			}
+			answers <- struct{}{}
 		})
 	}
-	wg.Wait()
+	for ; asked > 0 && !enough(); asked-- {
+		<-answers
+	}
+}
+
+// countReplicas lets a new primary find the replicas that it needs, so that it does not refuse its first
+// writes. It does not wait for a failed predecessor if the others suffice.
+func (g *Group) countReplicas() {
+	if !g.hasFewReplicas() {
+		return
+	}
+	g.askReplicas(func() bool { return !g.hasFewReplicas() })
+}
+
+// hasFewReplicas reports whether min-replicas-to-write forbids writes.
+func (g *Group) hasFewReplicas() bool {
+	n, wanted := g.GoodReplicas()
+	if !wanted {
+		return false
+	}
+	want, _ := g.opt.MinReplicas()
+	return n < want
 }
 
 func (s *lastContacts) note(id raft.ServerID) {
@@ -98,11 +123,7 @@ func (g *Group) WriteRefusal() fsm.WriteRefusal {
 	if g.opt.NotSaved != nil && g.opt.NotSaved() {
 		return fsm.NotSaved
 	}
-	n, wanted := g.GoodReplicas()
-	if !wanted {
-		return fsm.NoRefusal
-	}
-	if want, _ := g.opt.MinReplicas(); n < want {
+	if g.hasFewReplicas() {
 		return fsm.FewReplicas
 	}
 	return fsm.NoRefusal
