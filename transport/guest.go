@@ -39,3 +39,6 @@ func (s *Session) Secured() *tls.ConnectionState {
 // Left reports whether the client has disconnected or is about to be disconnected. It is safe for
 // concurrent use.
 func (s *Session) Left() bool { return s.left() || s.stopping() }
+
+// Disconnected is like Left, but stays false while a server that stops still owes the client a reply.
+func (s *Session) Disconnected() bool { return s.left() || s.killed.Load() }

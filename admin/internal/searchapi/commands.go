@@ -192,7 +192,7 @@ const disconnectPoll = 250 * time.Millisecond
 
 // cancelOnDisconnect returns when ctx ends.
 func cancelOnDisconnect(ctx context.Context, cancel func(), s *transport.Session) {
-	for !s.Left() {
+	for !s.Disconnected() {
 		select {
 		case <-ctx.Done():
 			return

@@ -309,23 +309,67 @@ func TestPlannedStopLetsScriptsFinish(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		c := startShards(t, nodes, 1)
 		primary := e2e.LeaderOf(t, c)
-		advance, stop := repeat(t, c.Addr((primary+1)%nodes), []func(*wire.Conn) error{func(conn *wire.Conn) error {
-			conn.Send("EVAL", "for i = 1, 1e7 do end return 1", "0")
-			if err := conn.Flush(); err != nil {
-				return err
-			}
-			r, err := conn.Receive()
-			if r.IsError() {
-				t.Errorf("with %d nodes, the script got %q", nodes, flat(r))
-			}
-			return err
-		}})
+		script := withoutError(t, "EVAL", "for i = 1, 1e7 do end return 1", "0")
+		advance, stop := repeat(t, c.Addr((primary+1)%nodes), []func(*wire.Conn) error{script})
 		advance()
 		e2e.Must(t, c.Terminate(primary))
 		if err := stop(); err != nil && nodes > 1 {
 			t.Errorf("a client of another node: %v", err)
 		}
 	}
+}
+
+// TestPlannedStopLetsSearchesFinish stops a node that is nearly always running a slow search.
+func TestPlannedStopLetsSearchesFinish(t *testing.T) {
+	c := startShards(t, 1, 1)
+	e2e.Text(t, c.Addr(0), "FT.CREATE", "index", "SCHEMA", "n", "NUMERIC", "SORTABLE")
+	e2e.Text(t, c.Addr(0), "EVAL", "for i = 1, 20000 do redis.call('HSET', 'doc' .. i, 'n', i) end return 'OK'", "0")
+	query := slices.Concat(strings.Fields("FT.AGGREGATE index * TIMEOUT 0"),
+		slices.Repeat([]string{"APPLY", "strlen(timefmt(@n))", "AS", "n"}, 30), strings.Fields("GROUPBY 1 @n"))
+	advance, stop := repeat(t, c.Addr(0), []func(*wire.Conn) error{withoutError(t, query...)})
+	advance()
+	e2e.Must(t, c.Terminate(0))
+	_ = stop() // The connection was closed.
+}
+
+// withoutError returns a step for repeat that sends one command, whose reply must not be an error.
+func withoutError(t *testing.T, args ...string) func(*wire.Conn) error {
+	return func(conn *wire.Conn) error {
+		conn.Send(args...)
+		if err := conn.Flush(); err != nil {
+			return err
+		}
+		r, err := conn.Receive()
+		if r.IsError() {
+			t.Errorf("%s got %q", args[0], flat(r))
+		}
+		return err
+	}
+}
+
+// TestNewPrimaryCountsItsReplicas checks that min-replicas-to-write refuses no write of a failover or a split.
+func TestNewPrimaryCountsItsReplicas(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := startShards(t, 3, 1)
+		for node := range 3 {
+			e2e.Text(t, c.Addr(node), "CONFIG", "SET", "min-replicas-to-write", "1")
+		}
+		victim := e2e.LeaderOf(t, c)
+		advance, stop := repeat(t, c.Addr((victim+1)%3), []func(*wire.Conn) error{func(conn *wire.Conn) error {
+			replies, err := sendAll(conn, "INCR a", "INCR b", "INCR c", "INCR d")
+			if slices.ContainsFunc(replies, wire.Reply.IsError) {
+				return errors.New(flat(replies...))
+			}
+			time.Sleep(10 * time.Millisecond) // A writer that never pauses would only slow the test.
+			return err
+		}})
+		advance()
+		e2e.Must(t, c.Divide(t.Context(), 2))
+		advance()
+		e2e.Must(t, c.Kill(victim))
+		advance()
+		e2e.Must(t, stop())
+	})
 }
 
 // TestBlockedReadKeepsItsPosition adds an entry to each stream while the primary of blocked readers fails.
