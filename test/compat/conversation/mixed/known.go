@@ -53,6 +53,8 @@ var knownFaults = []knownFault{
 		kind: severalServers, subject: "^DBSIZE in a transaction$", detail: "on a node that serves several shards"},
 	{name: "a cluster node with two shards refuses to watch keys in both", issue: oneRouter,
 		kind: severalServers, subject: "^WATCH of several keys$", detail: "must be in the same shard"},
+	{name: "a cluster node that stops runs FUNCTION LOAD in only some of its shards", issue: oneRouter,
+		kind: "unknown outcome", subject: "^FUNCTION LOAD$", detail: "on some shards of this node"},
 	// A script with one hash tag fails too, if the node has predicted keys of another shard.
 	{name: "with several shards, a read-only replica runs the writes of scripts", issue: oneRouter,
 		avoid: func(a attempt) bool {
