@@ -67,7 +67,8 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 				"harmless.\n" +
 				"`NODES`, `SLOTS`, `SHARDS`: Only nodes that were assigned with `REPLICATE` are " +
 				"shown as replicas. All other nodes are shown as masters, and the replicas that " +
-				"they hold of other shards are not listed. The `PONG` time is the last contact with " +
+				"they hold of other shards are not listed, except by `SLOTS` while one node is the " +
+				"primary of every shard. The `PONG` time is the last contact with " +
 				"the node. The `PING` time is 0 while the node is connected.\n" +
 				"`BUMPEPOCH` always replies `STILL`, and `SET-CONFIG-EPOCH` has no effect, because " +
 				"epochs are Raft terms.\n" +
@@ -119,14 +120,25 @@ func (cc *ClusterCommands) inCluster(run func(*transport.Session, [][]byte)) fun
 }
 
 // clusterSlots implements CLUSTER SLOTS: for each range first, last and the node
-// that leads its group.
+// that leads its group, followed by that node's replicas.
 func (cc *ClusterCommands) clusterSlots(s *transport.Session, _ [][]byte) {
 	m := cc.a.Node.Map()
-	rows := servedRanges(m)
+	rows, replicasOf := servedRanges(m), m.ReplicasOf
+	// redis-py forgets the nodes that this reply omits, so it would not survive the loss of a sole primary.
+	if !slices.ContainsFunc(rows, func(row servedRange) bool { return row.leader != rows[0].leader }) {
+		replicasOf = func(primary string) (others []*slots.Node) {
+			for _, id := range m.NodeIDs() {
+				if id != primary {
+					others = append(others, m.Nodes[id])
+				}
+			}
+			return others
+		}
+	}
 	s.Array(len(rows))
 	for _, row := range rows {
 		nodes := []*slots.Node{m.Nodes[row.leader]}
-		for _, r := range m.ReplicasOf(row.leader) {
+		for _, r := range replicasOf(row.leader) {
 			if g := m.Serving(row.First); !r.Failed && slices.Contains(g.Members, r.ID) && !cc.a.Node.Leadership.Copying(g.ID, r.ID) {
 				nodes = append(nodes, r)
 			}
