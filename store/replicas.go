@@ -17,8 +17,26 @@ const askReplicasEvery = time.Second
 
 // lastContacts is when the other replicas last answered.
 type lastContacts struct {
-	mu   sync.Mutex
-	seen map[raft.ServerID]time.Time // guarded by mu
+	mu    sync.Mutex
+	seen  map[raft.ServerID]time.Time // guarded by mu
+	asked time.Time                   // When the last finished round of questions began. Guarded by mu.
+}
+
+// answeredWithin reports whether a replica has answered within lag. Silence counts only until the next
+// round of questions is due, because a process that was frozen has asked nobody.
+func (s *lastContacts) answeredWithin(id raft.ServerID, lag time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at, ok := s.seen[id]
+	return ok && min(time.Since(at), s.asked.Sub(at)+askReplicasEvery) < lag+askReplicasEvery
+}
+
+func (s *lastContacts) noteAsked(at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at.After(s.asked) {
+		s.asked = at
+	}
 }
 
 // LookForReplicas asks the other replicas, learners included, and waits until
@@ -27,6 +45,7 @@ func (g *Group) LookForReplicas() { g.askReplicas(func() bool { return false }) 
 
 // askReplicas is like LookForReplicas, but stops waiting once enough returns true.
 func (g *Group) askReplicas(enough func() bool) {
+	defer g.lastContacts.noteAsked(time.Now())
 	members := g.members()
 	answers, asked := make(chan struct{}, len(members)), 0
 	for _, s := range members {
@@ -49,6 +68,7 @@ func (g *Group) askReplicas(enough func() bool) {
 // countReplicas lets a new primary find the replicas that it needs, so that it does not refuse its first
 // writes. It does not wait for a failed predecessor if the others suffice.
 func (g *Group) countReplicas() {
+	g.lastContacts.noteAsked(time.Now()) // The answers of an earlier term may be too old.
 	if !g.hasFewReplicas() {
 		return
 	}
@@ -99,10 +119,8 @@ func (g *Group) GoodReplicas() (n int, wanted bool) {
 	if want <= 0 || lag <= 0 {
 		return 0, false
 	}
-	g.lastContacts.mu.Lock()
-	defer g.lastContacts.mu.Unlock()
 	for _, s := range g.members() {
-		if at, ok := g.lastContacts.seen[s.ID]; ok && time.Since(at) < lag+askReplicasEvery {
+		if g.lastContacts.answeredWithin(s.ID, lag) {
 			n++
 		}
 	}
