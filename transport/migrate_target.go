@@ -49,7 +49,7 @@ func dialTarget(s *Session, host string, port []byte, timeout time.Duration) (*t
 		_ = c.Close() // nothing was sent
 		return nil, errTargetConnect
 	}
-	pc := &patientConn{Conn: c, timeout: timeout, gone: func() bool { return s.stopping() }}
+	pc := &patientConn{Conn: c, timeout: timeout, gone: s.killed.Load}
 	t := &target{conn: pc}
 	if t.conn, err = overTLS(s.srv.opts.TargetTLS, pc); err != nil {
 		s.srv.log.Warn("MIGRATE cannot establish TLS with the target server", "addr", c.RemoteAddr(), "reason", err)
