@@ -20,7 +20,7 @@ var inCircles = map[string]int{
 // lockedOutside is how many places of a package lock a mutex of another type than the one whose method they are in.
 var lockedOutside = map[string]int{
 	"admin": 4, "aof": 6, "follow": 1, "fsm": 11, "internal/nonblock": 4, "internal/slab": 2, "manager/trust": 3,
-	"node/forward": 13, "node/lending": 9, "server/network": 1, "store": 17, "store/wal": 8, "tool/backup": 1, "transport": 41,
+	"node/forward": 13, "node/lending": 9, "server/network": 1, "store": 16, "store/wal": 8, "tool/backup": 1, "transport": 41,
 	"transport/peer": 7, "transport/peer/simnet": 8,
 }
 
