@@ -186,7 +186,7 @@ func TestMovedKeyStaysExpired(t *testing.T) {
 		defer c.close()
 		c.movable()
 		first := c.nodeAt(0)
-		c.wait("node 0 leads its group", time.Minute, func() bool { return first.Groups()[1].Serving() != 0 && c.served() })
+		c.settledLeaders()
 		key := keyLedBy(t, c, 0)
 		first.Groups()[1].SetActiveExpire(false)
 		ask := func(n *node.Node, args ...string) string {
