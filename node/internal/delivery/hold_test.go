@@ -38,6 +38,7 @@ func TestMessagesDuringPartition(t *testing.T) {
 					t.Errorf("the publisher has waited for %v", took)
 				}
 				time.Sleep(test.lasts + 3*ackLimit)
+				synctest.Wait()
 				if receiver.disconnected.Load() == test.stays || test.stays && !slices.Equal(receiver.received, want) {
 					t.Errorf("the subscriber has received %q; disconnected: %v", receiver.received, receiver.disconnected.Load())
 				}
@@ -56,6 +57,7 @@ func TestShortPartitions(t *testing.T) {
 			time.AfterFunc(lasts, func() { sender.net.Rejoin("c") })
 			sender.hub.Publish(Published, []byte("channel"), []byte("late"))
 			time.Sleep(4 * ackLimit)
+			synctest.Wait()
 			if receiver.disconnected.Load() || !slices.Equal(receiver.received, []string{"late"}) {
 				t.Errorf("after %v, the subscriber has received %q; disconnected: %v", lasts, receiver.received, receiver.disconnected.Load())
 			}

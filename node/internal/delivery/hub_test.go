@@ -124,6 +124,7 @@ func TestFrozenSenderBlamesNobody(t *testing.T) {
 		sender.freezes.Store(true)
 		sender.hub.Publish(Published, []byte("channel"), []byte("late"))
 		time.Sleep(2 * heartbeat) // The receiver would learn of a lapse in this time.
+		synctest.Wait()
 		if receiver.disconnected.Load() || !slices.Equal(receiver.received, []string{"late"}) {
 			t.Errorf("the subscriber has received %q; disconnected: %v", receiver.received, receiver.disconnected.Load())
 		}
