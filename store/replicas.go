@@ -19,11 +19,11 @@ const askReplicasEvery = time.Second
 type lastContacts struct {
 	mu    sync.Mutex
 	seen  map[raft.ServerID]time.Time // guarded by mu
-	asked time.Time                   // When the last finished round of questions began. Guarded by mu.
+	asked time.Time                   // When the last completed poll began. Guarded by mu.
 }
 
-// answeredWithin reports whether a replica has answered within lag. Silence counts only until the next
-// round of questions is due, because a process that was frozen has asked nobody.
+// answeredWithin reports whether a replica has answered within lag. Time counts only until the next
+// poll is due, so that a freeze of this process does not count as the replica's silence.
 func (s *lastContacts) answeredWithin(id raft.ServerID, lag time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -56,7 +56,7 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 			w.Break()
 		}
 		if err != nil {
-			f.dropRemote(held) // A watch that has not begun can begin at the next primary.
+			f.dropRemote(held) // The request may have registered it. A retry uses a new number.
 			if err = forwardError(err); errors.Is(err, store.ErrUncertain) {
 				return store.ErrNotLeader // Nothing was executed.
 			}
@@ -90,8 +90,8 @@ func (f *Group) Unwatch(w *fsm.Watch) {
 	}
 }
 
-// dropRemote tells another node to drop a watch. That may fail, because the node also drops it when
-// the connection closes.
+// dropRemote asks another node to drop a watch. It ignores errors, because that node also drops the
+// watch when the connection closes.
 func (f *Group) dropRemote(held remoteWatch) {
 	if to := f.fw.n.Map().Nodes[held.node]; to != nil {
 		f.send(to, SvcUnwatch, binary.BigEndian.AppendUint64(nil, held.number), time.Second, func([]byte, error) {})

@@ -12,9 +12,9 @@ import (
 // healthy nodes would disconnect their subscribers when it returns, and Celery workers would then run
 // tasks twice. It therefore holds the messages, and delivers them late.
 //
-// Only the messages of Publish can be late. Those of a shard must stay in commit order, so a link that
-// has one is dropped as usual. So is the link to a silent node if the sender reaches a majority,
-// because that node would get the late messages of several senders in any order.
+// Only the messages of Publish can be late. A shard's messages must stay in commit order, so a link
+// with such a message in its queue is dropped as usual. A sender that reaches a majority also drops
+// the link, because the receiver would get the late messages of several senders in any order.
 //
 // The alternative was to treat PUBLISH as a write, which fails during an outage. But Redis accepts it
 // at a replica without a primary, and many programs never check its reply.
@@ -22,8 +22,9 @@ import (
 // holdLimit is how long a node that is cut off keeps trying to deliver its messages.
 const holdLimit = time.Minute
 
-// repeatLocked is called when a batch has failed with err. If this node is cut off, it repeats the batch
-// until that succeeds or must be given up, and otherwise once. It releases the lock meanwhile.
+// repeatLocked retries a batch that has failed with err, and releases the lock meanwhile. A node
+// that reaches a majority retries once. A node that is cut off retries for up to holdLimit, unless
+// the receiver's listeners change or a shard's message is queued.
 func (h *Hub) repeatLocked(l *link, batch []byte, err error) (answer []byte, _ error) {
 	if l.state != listening {
 		return nil, err

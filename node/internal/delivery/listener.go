@@ -17,9 +17,10 @@ import (
 // one. After a new lapse, this node disconnects its listeners, so that they do not miss messages
 // without noticing. The count is per run, a number that identifies the other node's process.
 //
-// A node that is unreachable when the first listener arrives sends it nothing until it learns of it. That
-// is a lapse only if the node is a shard's primary, or stays one for longer than its successor can resend.
-// What its clients publish merely begins later, so a node that returns disconnects nobody for that.
+// A peer that is unreachable when this node gets its first listener sends no messages until an
+// announcement reaches it. That counts as a lapse only if the peer is still a shard's primary then,
+// or has remained one for longer than backlogAge. Otherwise, its successor resends the shard's
+// messages. What the peer's own clients have published meanwhile is lost without a disconnect.
 
 // linger is how long a node still asks for messages after its last listener has gone, so that clients
 // that subscribe briefly do not each wait for a round of announcements.
@@ -50,7 +51,7 @@ type contact struct {
 	told        uint64 // The epoch of the last completed or failed announcement.
 	asked       uint64 // The epoch of the announcement in flight, or 0.
 	answered    uint64 // The epoch of the last announcement that got a response.
-	led         uint64 // The last epoch for which it was silent, and a primary, after backlogAge.
+	led         uint64 // The last epoch in which it was an unreachable primary after backlogAge.
 	failed      bool   // The last announcement got no response.
 	run, lapses uint64 // From the last response; see svcAnnounce.
 }
