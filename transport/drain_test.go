@@ -141,3 +141,26 @@ func TestDrainWaitsForBusyClient(t *testing.T) {
 		})
 	}
 }
+
+// TestDrainFinishesMigrate closes a server while its MIGRATE waits for a slow target.
+func TestDrainFinishesMigrate(t *testing.T) {
+	s, _, addr := plainServer(t)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	c := dial(t, addr)
+	c.do("SET k v", "+OK\r\n")
+	c.send("MIGRATE 127.0.0.1 " + port + " k 0 60000")
+	target, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer target.Close()
+	closeFor(t, s, 2*glance)
+	fmt.Fprint(target, "+OK\r\n+OK\r\n") // For SELECT and RESTORE.
+	c.want("+OK\r\n")
+	_ = c.Close() // The server waits for this.
+}
