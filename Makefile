@@ -46,9 +46,10 @@ build: ## build bin/quorate with all optimizations
 
 profile: build ## regenerate default.pgo; run it after changing code that every command executes
 	$(GO) run ./test/bench -seconds 3 -rounds 1 -targets quorate,quorate-one,quorate-lease -cells set:50x1,set:200x1,set:50x16,set:50x64,mixed:50x1,get:50x1,get:50x16 -profile bin/speed.pgo
+	$(GO) run ./test/bench -seconds 3 -rounds 1 -targets quorate-forwarded -cells set:50x1,set:50x16,mixed:50x1 -profile bin/forwarded.pgo
 	$(GO) run ./test/bench -families -seconds 0.5 -rounds 1 -profile bin/families.pgo
 	$(GO) run ./test/bench -lua -seconds 1 -rounds 1 -profile bin/lua.pgo
-	$(GO) tool pprof -proto -output default.pgo bin/speed.pgo bin/families.pgo bin/lua.pgo
+	$(GO) tool pprof -proto -output default.pgo bin/speed.pgo bin/forwarded.pgo bin/families.pgo bin/lua.pgo
 
 PLATFORMS ?= linux/arm64 linux/riscv64 linux/ppc64le linux/s390x linux/arm darwin/arm64 darwin/amd64
 cross: ## compile for the other platforms (test/platforms only type-checks some of them, in seconds)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
@@ -76,7 +77,7 @@ const (
 // AppendForward encodes a batch for the node that will run it. watch returns the number under which
 // that node holds a watch. If it returns false, the transaction aborts as if a key had changed.
 func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byte {
-	dst = append(dst, byte(u.Reply.Proto))
+	dst = append(slices.Grow(dst, forwardSize(u.Ops)), byte(u.Reply.Proto))
 	dst = binary.AppendUvarint(dst, uint64(u.Client))
 	b := u.Borrowed()
 	dst = append(dst, bitIf(u.Waiter != nil, forwardWaits)|bitIf(u.ReadOnly, forwardReadOnly)|bitIf(b != nil, forwardBorrowed)|
@@ -93,6 +94,22 @@ func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byt
 		dst = append(dst, b.modeDigits()...)
 	}
 	return dst
+}
+
+// forwardSize estimates the encoded size of operations, so that their buffer is allocated once.
+func forwardSize(ops []Op) int {
+	const header, perOp, perArg = 24, 16, 3
+	size := header
+	for i := range ops {
+		size += perOp + len(ops[i].Raw)
+		for _, a := range ops[i].Args {
+			size += perArg + len(a)
+		}
+		if ops[i].Tx != nil {
+			size += forwardSize(ops[i].Tx)
+		}
+	}
+	return size
 }
 
 func bitIf(on bool, bit byte) byte {

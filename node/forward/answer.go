@@ -96,6 +96,8 @@ func (a answer) append(dst []byte) []byte {
 	if a.args != nil {
 		flags |= answerArgs
 	}
+	const header = 32 // The usual size of the fields that precede the byte strings.
+	dst = slices.Grow(dst, header+len(a.notifications)+len(a.results)+len(a.replies))
 	dst = append(dst, codeOf(a.err), flags|byte(a.outcome)<<answerOutcome)
 	for _, n := range []uint64{uint64(a.errors), a.index, uint64(a.timeout), uint64(a.slot),
 		uint64(a.ran), uint64(a.missing), a.rest, a.number, a.noticeMark, uint64(len(a.notifications))} {
