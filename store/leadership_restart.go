@@ -55,6 +55,19 @@ func (r *Replica) campaignAfterRestart(own ownTransport) {
 	}
 }
 
+// expectElection is a filter for raft.NewObserver that rejects every observation. If a restarted replica
+// gets a pre-vote request before it has known a leader, it stores the next term while the candidate does.
+// On a slow disk, the election then waits for one write instead of two.
+//
+// Other replicas do not, because an election that never follows would depose the leader at their next start.
+func (r *Replica) expectElection(o *raft.Observation) bool {
+	q, ok := o.Data.(raft.RequestPreVoteRequest)
+	if term := r.timers.first; ok && term > 1 && q.Term == term+1 && r.timers.led.Load() == 0 && r.leaderless(term) {
+		r.stable.storeAhead(q.Term, &r.wg)
+	}
+	return false
+}
+
 // awaitVoters waits until a majority of the voters is reachable. If some are still missing, it
 // waits one more pause for them, since one of them may be the preferred leader. It gives up if
 // a leader or a later term appears, or ctx ends.

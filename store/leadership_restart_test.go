@@ -3,6 +3,7 @@ package store
 import (
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -136,33 +137,39 @@ func (l upLink) AskStatus(id raft.ServerID, _ raft.ServerAddress, _ time.Duratio
 	answer(Status{LastIndex: 1}, nil)
 }
 
+// slowGroup returns a function that restarts the replica a, b or c in term 7, on a disk whose writes
+// take the given time.
+func slowGroup(t *testing.T, write time.Duration, isUp func(raft.ServerID) bool) (start func(name string) *Replica) {
+	links := map[string]*raft.InmemTransport{}
+	for _, name := range []string{"a", "b", "c"} {
+		_, links[name] = raft.NewInmemTransportWithTimeout(raft.ServerAddress("host-"+name), time.Minute)
+	}
+	return func(name string) *Replica {
+		_, self := raft.NewInmemTransportWithTimeout("", time.Minute)
+		self.Connect(links[name].LocalAddr(), links[name])
+		for _, other := range links {
+			links[name].Connect(other.LocalAddr(), other)
+		}
+		return openReplica(t, name, upLink{owned{lonely{links[name]}, self}, isUp}, func(o *ReplicaOptions) {
+			o.Timeout, o.Silence = 300*time.Millisecond, func() time.Duration { return time.Minute }
+			config := raft.DefaultConfig()
+			config.LocalID, config.Logger = raft.ServerID(o.NodeID), hclog.NewNullLogger()
+			must(t, raft.BootstrapCluster(config, o.Files.Log, o.Files.Stable, o.Files.Snapshots, o.Transport, voters("a b c")))
+			must(t, o.Files.Stable.SetUint64([]byte(keyTerm), 7))
+			o.Files.Stable, o.Files.writeTime = slowStable{o.Files.Stable, write}, write
+		})
+	}
+}
+
 // TestLateVoterJoinsElection starts the best candidate while the others are electing another one on slow
-// disks. It must not compete, and the election must wait only for the writes of two terms.
+// disks. It must not compete, and the election must wait for at most two writes.
 func TestLateVoterJoinsElection(t *testing.T) {
 	const write = 200 * time.Millisecond
 	for late := write / 4; late < 2*write; late += write / 4 {
 		synctest.Test(t, func(t *testing.T) {
 			outlastCalls(t)
-			links, began := map[string]*raft.InmemTransport{}, time.Now()
-			for _, name := range []string{"a", "b", "c"} {
-				_, links[name] = raft.NewInmemTransportWithTimeout(raft.ServerAddress("host-"+name), time.Minute)
-			}
-			start := func(name string) *Replica {
-				_, self := raft.NewInmemTransportWithTimeout("", time.Minute)
-				self.Connect(links[name].LocalAddr(), links[name])
-				for _, other := range links {
-					links[name].Connect(other.LocalAddr(), other)
-				}
-				isUp := func(id raft.ServerID) bool { return id != "a" || time.Since(began) >= late }
-				return openReplica(t, name, upLink{owned{lonely{links[name]}, self}, isUp}, func(o *ReplicaOptions) {
-					o.Timeout, o.Silence = 300*time.Millisecond, func() time.Duration { return time.Minute }
-					config := raft.DefaultConfig()
-					config.LocalID, config.Logger = raft.ServerID(o.NodeID), hclog.NewNullLogger()
-					must(t, raft.BootstrapCluster(config, o.Files.Log, o.Files.Stable, o.Files.Snapshots, o.Transport, voters("a b c")))
-					must(t, o.Files.Stable.SetUint64([]byte(keyTerm), 7))
-					o.Files.Stable, o.Files.writeTime = slowStable{o.Files.Stable, write}, write
-				})
-			}
+			began := time.Now()
+			start := slowGroup(t, write, func(id raft.ServerID) bool { return id != "a" || time.Since(began) >= late })
 			c, b := start("c"), start("b")
 			time.Sleep(late)
 			a := start("a")
@@ -176,5 +183,51 @@ func TestLateVoterJoinsElection(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestTermsAreStoredTogether restarts a group on slow disks. Its election must take the time of one write.
+// A pre-vote request must store no term once there is a leader.
+func TestTermsAreStoredTogether(t *testing.T) {
+	const write = 200 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		outlastCalls(t)
+		start := slowGroup(t, write, func(raft.ServerID) bool { return true })
+		c, b, a := start("c"), start("b"), start("a")
+		if time.Sleep(3 * write / 2); a.Serving() != 8 {
+			t.Fatal("a is not elected in time")
+		}
+		if others, _ := c.voters(); c.wouldWin(8, others, true) {
+			t.Error("c would replace the leader")
+		}
+		time.Sleep(time.Minute)
+		for _, r := range []*Replica{a, b, c} {
+			if term, _, err := readTerm(r.files.Stable); err != nil || term != 8 {
+				t.Errorf("%s has stored term %d: %v", r.id, term, err)
+			}
+		}
+	})
+}
+
+// TestExpectedTermPreventsSecondVote restarts a replica that has voted in a term that it had stored ahead.
+func TestExpectedTermPreventsSecondVote(t *testing.T) {
+	disk := raft.NewInmemStore()
+	must(t, writeTerm(disk, 7))
+	s := &voteStore{StableStore: disk}
+	must(t, s.loadLocked())
+	var writes sync.WaitGroup
+	s.storeAhead(8, &writes)
+	writes.Wait()
+	if term, err := s.GetUint64([]byte(keyTerm)); err != nil || term != 7 {
+		t.Errorf("the library finds term %d: %v", term, err)
+	}
+	must(t, s.SetUint64([]byte(keyTerm), 8))
+	must(t, s.SetUint64([]byte(keyVoteTerm), 8))
+	must(t, s.Set([]byte(keyVoteCand), []byte("b")))
+
+	s = &voteStore{StableStore: disk}
+	must(t, s.loadLocked())
+	if s.term != 8 || s.last.term != 8 || string(s.last.cand) != unknownCandidate {
+		t.Errorf("it restarts in term %d, with a vote for %q in term %d", s.term, s.last.cand, s.last.term)
 	}
 }

@@ -216,6 +216,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	own, ok := o.Transport.(ownTransport)
 	if ok { // without it the library's own timers decide
 		r.raft.RegisterObserver(raft.NewObserver(nil, false, r.timers.observe))
+		r.raft.RegisterObserver(raft.NewObserver(nil, false, r.expectElection))
 		r.wg.Add(1)
 		go (&failureDetector{r: r, own: own, deposed: make(chan uint64, 1)}).run() // owned by Replica; stops when r.stop closes; Close waits
 	}

@@ -129,17 +129,21 @@ func (f *Files) checkTerm(lastIndex uint64, snaps []*raft.SnapshotMeta, log hclo
 // In the term in which a replica starts, it votes only for the candidate in that record, or for none.
 // A stored term therefore prevents a second vote, and an election need not wait for the record. That
 // halves its flushes. The record is written afterwards, as the copy that repairs a damaged term.
+//
+// The stored term may be ahead of the library's (see expectElection). That is safe, because a replica
+// that restarts with it has only skipped a term.
 type voteStore struct {
 	raft.StableStore
 	mu      sync.Mutex
 	loaded  bool
-	term    uint64
+	term    uint64     // The library's.
+	ahead   *earlyTerm // Nil unless a term has been stored ahead.
 	last    vote
 	pending uint64
 
 	record    atomic.Value  // The encoding of last, for writeVote, which must not wait for mu.
 	unwritten chan struct{} // Signals that record has changed. It may be nil.
-	next      atomic.Uint64 // The last term whose write has begun.
+	next      atomic.Uint64 // The last term that the library has begun to store.
 	took      atomic.Int64  // how long the last write of a term took; see raftTimers.write
 	delay     atomic.Int64  // How long a vote waits. Unlike took, it is not reset when a leader is known.
 }
@@ -220,19 +224,60 @@ func (s *voteStore) SetUint64(key []byte, n uint64) error {
 			return fmt.Errorf("term would go back from %d to %d", s.term, n)
 		}
 		s.next.Store(n)
-		fault.Point("term: before it is written")
-		began := time.Now()
-		if err := writeTerm(s.StableStore, n); err != nil {
-			return err
+		if !s.ahead.covers(n) {
+			if err := s.storeTerm(n); err != nil {
+				return err
+			}
 		}
-		took := int64(time.Since(began))
-		s.took.Store(took)
-		s.delay.Store(voteDelay * took)
-		fault.Point("term: after it is written")
 		s.term = n
 		return nil
 	}
 	return s.StableStore.SetUint64(key, n)
+}
+
+// earlyTerm is the write of a term that the library has not asked for yet.
+type earlyTerm struct {
+	term uint64
+	done chan struct{}
+	err  error // Valid after done is closed.
+}
+
+// covers waits for the write, so that it cannot overwrite a later one, and reports whether it has stored
+// at least the given term. e may be nil.
+func (e *earlyTerm) covers(term uint64) bool {
+	if e == nil {
+		return false
+	}
+	<-e.done
+	return e.err == nil && term <= e.term
+}
+
+// storeAhead begins to store a term in a goroutine of wg. It does so only once.
+func (s *voteStore) storeAhead(term uint64, wg *sync.WaitGroup) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ahead != nil || term <= s.term {
+		return
+	}
+	e := &earlyTerm{term: term, done: make(chan struct{})}
+	s.ahead = e
+	wg.Go(func() {
+		defer close(e.done)
+		e.err = s.storeTerm(term)
+	})
+}
+
+func (s *voteStore) storeTerm(n uint64) error {
+	fault.Point("term: before it is written")
+	began := time.Now()
+	if err := writeTerm(s.StableStore, n); err != nil {
+		return err
+	}
+	took := int64(time.Since(began))
+	s.took.Store(took)
+	s.delay.Store(voteDelay * took)
+	fault.Point("term: after it is written")
+	return nil
 }
 
 // Set implements raft.StableStore.
