@@ -31,6 +31,16 @@ func (s *lastContacts) answeredWithin(id raft.ServerID, lag time.Duration) bool 
 	return ok && min(time.Since(at), s.asked.Sub(at)+askReplicasEvery) < lag+askReplicasEvery
 }
 
+// excuse removes a freeze of this process from the silence of all replicas. The first poll after a freeze
+// often fails, because the other nodes have closed their connections.
+func (s *lastContacts) excuse(freeze time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, at := range s.seen {
+		s.seen[id] = at.Add(min(freeze, time.Since(at)))
+	}
+}
+
 func (s *lastContacts) noteAsked(at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,11 +107,15 @@ func (s *lastContacts) note(id raft.ServerID) {
 // replicaLoop keeps the lastContacts new.
 func (g *Group) replicaLoop() {
 	defer g.wg.Done()
+	clock := RunningClock{Longest: askReplicasEvery + g.Replica.opt.Timeout}
 	for {
 		select {
 		case <-g.stopped:
 			return
 		case <-ticks.After(askReplicasEvery):
+		}
+		if _, frozen := clock.Passed(time.Now()); frozen > 0 {
+			g.lastContacts.excuse(frozen)
 		}
 		if n, lag := g.opt.MinReplicas(); n > 0 && lag > 0 && g.Serving() != 0 {
 			g.LookForReplicas()

@@ -7,7 +7,7 @@ import (
 )
 
 // TestUnaskedReplicaIsNotSilent covers a primary that resumes from a freeze. It must not refuse writes for
-// min-replicas-to-write before it has asked its replicas again.
+// min-replicas-to-write before its replicas have had their time to answer.
 func TestUnaskedReplicaIsNotSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const lag = 10 * time.Second
@@ -17,6 +17,11 @@ func TestUnaskedReplicaIsNotSilent(t *testing.T) {
 		if time.Sleep(2 * lag); !contacts.answeredWithin("b", lag) {
 			t.Error("a replica that nobody has asked counts as silent")
 		}
+		contacts.excuse(2*lag - askReplicasEvery)
+		if contacts.noteAsked(time.Now()); !contacts.answeredWithin("b", lag) {
+			t.Error("one failed poll after the freeze makes the replica silent")
+		}
+		time.Sleep(lag)
 		if contacts.noteAsked(time.Now()); contacts.answeredWithin("b", lag) {
 			t.Error("a replica that has not answered still counts")
 		}
