@@ -35,6 +35,10 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 	slaves.Deprecated, slaves.ReplacedBy = "5.0.0", "`CLUSTER REPLICAS`"
 	ranges := sub("SLOTS", 2, "3.0.0", perNode, "Lists the ranges of slots with the nodes that serve them.", "", cc.clusterSlots, changes)
 	ranges.Deprecated, ranges.ReplacedBy = "7.0.0", "`CLUSTER SHARDS`"
+	shards := sub("SHARDS", 2, "7.0.0", "O(N) where N is the total number of cluster nodes", "Lists the shards with their slots and nodes.", "", cc.clusterShards, changes)
+	for _, c := range []*transport.Command{ranges, shards} {
+		c.Run, c.Redirects = cc.onceMapped(c.Run), true
+	}
 	ofOperators := []*transport.Command{
 		sub("REPLICAS", 3, "5.0.0", "O(1)", "Lists the replicas of a node.", "node-id", cc.clusterReplicas, changes),
 		slaves,
@@ -45,8 +49,7 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 	}
 	subs := slices.Concat(cc.clusterChanges(), cc.clusterOperations(), ofOperators, []*transport.Command{
 		cc.clusterFailoverCommand(), cc.clusterMigration(),
-		ranges,
-		sub("SHARDS", 2, "7.0.0", "O(N) where N is the total number of cluster nodes", "Lists the shards with their slots and nodes.", "", cc.clusterShards, changes),
+		ranges, shards,
 		sub("NODES", 2, "3.0.0", perNode, "Lists the nodes of the cluster.", "", cc.clusterNodes, changes),
 		sub("LINKS", 2, "7.0.0", perNode, "Lists the connections with other nodes.", "", cc.clusterLinks, changes),
 		sub("INFO", 2, "3.0.0", "O(1)", "Returns the state of the cluster.", "", cc.clusterInfo, changes),
@@ -68,7 +71,8 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 				"`NODES`, `SLOTS`, `SHARDS`: Only nodes that were assigned with `REPLICATE` are " +
 				"shown as replicas. All other nodes are shown as masters, and the replicas that " +
 				"they hold of other shards are not listed, except by `SLOTS` while one node is the " +
-				"primary of every shard. The `PONG` time is the last contact with " +
+				"primary of every shard. A node that is loading answers `SLOTS` and `SHARDS` as soon as " +
+				"it knows all primaries. The `PONG` time is the last contact with " +
 				"the node. The `PING` time is 0 while the node is connected.\n" +
 				"`BUMPEPOCH` always replies `STILL`, and `SET-CONFIG-EPOCH` has no effect, because " +
 				"epochs are Raft terms.\n" +
@@ -100,7 +104,10 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 	}
 }
 
-const errNoClusterSupport = "ERR This instance has cluster support disabled"
+const (
+	errNoClusterSupport = "ERR This instance has cluster support disabled"
+	errLoading          = "LOADING Redis is loading the dataset in memory"
+)
 
 // inCluster refuses a command outside cluster mode, with Redis's words.
 func (cc *ClusterCommands) inCluster(run func(*transport.Session, [][]byte)) func(*transport.Session, [][]byte) {
@@ -119,26 +126,29 @@ func (cc *ClusterCommands) inCluster(run func(*transport.Session, [][]byte)) fun
 	}
 }
 
+// onceMapped refuses a command at a node that is loading, until it knows the primary of every slot.
+func (cc *ClusterCommands) onceMapped(run func(*transport.Session, [][]byte)) func(*transport.Session, [][]byte) {
+	return func(s *transport.Session, args [][]byte) {
+		if cc.a.Node.Startup.Loading() {
+			m := cc.a.Node.Map()
+			if slices.ContainsFunc(m.Slots[:], func(group uint32) bool { return m.LeaderOf(m.Groups[group]) == nil }) {
+				s.Error(errLoading)
+				return
+			}
+		}
+		run(s, args)
+	}
+}
+
 // clusterSlots implements CLUSTER SLOTS: for each range first, last and the node
 // that leads its group, followed by that node's replicas.
 func (cc *ClusterCommands) clusterSlots(s *transport.Session, _ [][]byte) {
 	m := cc.a.Node.Map()
-	rows, replicasOf := servedRanges(m), m.ReplicasOf
-	// redis-py forgets the nodes that this reply omits, so it would not survive the loss of a sole primary.
-	if !slices.ContainsFunc(rows, func(row servedRange) bool { return row.leader != rows[0].leader }) {
-		replicasOf = func(primary string) (others []*slots.Node) {
-			for _, id := range m.NodeIDs() {
-				if id != primary {
-					others = append(others, m.Nodes[id])
-				}
-			}
-			return others
-		}
-	}
+	rows, standbys := servedRanges(m), m.Standbys()
 	s.Array(len(rows))
 	for _, row := range rows {
 		nodes := []*slots.Node{m.Nodes[row.leader]}
-		for _, r := range replicasOf(row.leader) {
+		for _, r := range append(m.ReplicasOf(row.leader), standbys...) {
 			if g := m.Serving(row.First); !r.Failed && slices.Contains(g.Members, r.ID) && !cc.a.Node.Leadership.Copying(g.ID, r.ID) {
 				nodes = append(nodes, r)
 			}

@@ -52,7 +52,7 @@ func (a *Admin) debug(s *transport.Session, args [][]byte) {
 		return
 	}
 	if a.Node.Startup.Loading() && (word(args[1], "RELOAD") || word(args[1], "LOADAOF") || word(args[1], "POPULATE")) {
-		s.Error("LOADING Redis is loading the dataset in memory")
+		s.Error(errLoading)
 		return
 	}
 	if word(args[1], "SET-ACTIVE-EXPIRE") || word(args[1], "SET-DISABLE-DENY-SCRIPTS") || word(args[1], "PAUSE-CRON") {

@@ -27,7 +27,8 @@ import (
 func (s *server) clientOptions() transport.Options {
 	cfg, adm, n := s.cfg, s.adm, s.node
 	return transport.Options{
-		Router: s.router(), Replica: replicas(n, cfg), Parts: parts{n, cfg}, Others: others(n), Delivery: s.delivery(),
+		Router: s.router(), Replica: replicas(n, cfg), Parts: parts{n, cfg}, StandbyParts: parts{n, cfg}.standby,
+		Others: others(n), Delivery: s.delivery(),
 		Table: s.table, Users: s.users, Directory: s.logins, Databases: s.start.DatabaseCount(), Version: cfg.Current().RedisVersion,
 		Limits:   clientLimits(&s.sizes),
 		Observer: adm.Counters.Observer(), Slow: adm.Slow(), Sizes: adm.Large(), Busy: adm.Busy, Logger: s.log.Named("clients"),

@@ -124,6 +124,8 @@ func (p parts) Followed() ([]transport.Part, string) {
 	return toSessions(p.n.Reads.PartsFollowed(p.linearizable()))
 }
 
+func (p parts) standby() ([]transport.Part, string) { return toSessions(p.n.Reads.StandbyParts()) }
+
 // toSessions converts node.Part values to transport.Part values.
 func toSessions(parts []node.Part, problem string) ([]transport.Part, string) {
 	all := make([]transport.Part, len(parts))

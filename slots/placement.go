@@ -341,6 +341,34 @@ func (m *Map) MasterOf(n *Node) *Node {
 	return of
 }
 
+// Standbys returns the nodes that act as additional replicas while one node leads every shard: the
+// others that store all shards and are not its replicas anyway. Clients would otherwise know no
+// address for the time after its failure, because redis-py forgets the nodes that CLUSTER SLOTS omits.
+func (m *Map) Standbys() (all []*Node) {
+	var primary *Node
+	stored, shards := map[string]int{}, 0
+	for id, g := range m.Groups {
+		if len(m.RangesOf(id)) == 0 {
+			continue
+		}
+		leader := m.LeaderOf(g)
+		if leader == nil || primary != nil && leader != primary {
+			return nil
+		}
+		primary = leader
+		shards++
+		for _, member := range g.Members {
+			stored[member]++
+		}
+	}
+	for _, id := range m.NodeIDs() {
+		if n := m.Nodes[id]; primary != nil && n != primary && stored[id] == shards && m.MasterOf(n) != primary {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
 // ReplicasOf returns the replicas of a master, sorted by ID.
 func (m *Map) ReplicasOf(master string) (all []*Node) {
 	for _, id := range m.NodeIDs() {

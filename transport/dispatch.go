@@ -90,7 +90,8 @@ func (s *Session) refusesLoading(node *Node) bool {
 	if spec.Flags.Has(command.Loading) {
 		return spec.Name == "EXEC" && spec.Parent() == nil && s.tx.open && s.tx.slot < 0 && s.tx.needsData()
 	}
-	return !s.srv.opts.Router.Cluster() || len(spec.Keys) == 0 && spec.Extract == nil
+	redirects := len(spec.Keys) > 0 || spec.Extract != nil || node.Item.Conn != nil && node.Item.Conn.Redirects
+	return !s.srv.opts.Router.Cluster() || !redirects
 }
 
 // attack reports whether the command is the first line of an HTTP request that

@@ -74,7 +74,7 @@ func (s *Session) keyless(node *Node, args [][]byte) {
 func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem string) {
 	known, scripts := s.srv.opts.Parts, c.RunsScript() || c.RunsHere()
 	if c.Write == nil && !scripts {
-		return known.Readable(lost)
+		return s.readableParts(lost)
 	}
 	if all, problem = known.Writable(); len(all) > 0 || problem != "" || !scripts {
 		return all, problem
@@ -84,6 +84,17 @@ func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem st
 		all, problem = known.Readable(0)
 	}
 	return all[:min(len(all), 1)], problem
+}
+
+// readableParts returns the shards for a read without keys. READONLY shows that the client takes this
+// node for a replica, so a standby then answers for all shards.
+func (s *Session) readableParts(lost int) (all []Part, problem string) {
+	if standby := s.srv.opts.StandbyParts; s.readonly && standby != nil {
+		if all, problem = standby(); len(all) > 0 || problem != "" {
+			return all, problem
+		}
+	}
+	return s.srv.opts.Parts.Readable(lost)
 }
 
 // emptyNode replies for a node without shards: a primary without slots, or a replica that gets a

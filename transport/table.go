@@ -21,6 +21,10 @@ type Command struct {
 	// may run before they are answered.
 	Pure bool
 
+	// Redirects says that Run tells clients where the slots are. Clients ask for that after a
+	// redirection, so it runs in cluster mode even while the node is loading.
+	Redirects bool
+
 	// Isolate is set for a search query. EXEC calls it to pause other clients' writes, and calls end
 	// afterwards. An error from either one replaces the reply.
 	Isolate func(*Session) (end func() error, err error)

@@ -103,6 +103,16 @@ func (rd *Reads) Parts(lost int, linearizable bool) (all []Part, problem string)
 	return rd.PartsFollowed(linearizable)
 }
 
+// StandbyParts returns all shards if this node is one of slots.Map.Standbys, and otherwise none.
+func (rd *Reads) StandbyParts() (all []Part, problem string) {
+	if !standsBy(rd.n.Map(), rd.n.ID()) {
+		return nil, ""
+	}
+	return rd.parts(func(*slots.Map, *slots.Group) bool { return true }, false)
+}
+
+func standsBy(m *slots.Map, node string) bool { return slices.Contains(m.Standbys(), m.Nodes[node]) }
+
 // parts returns the shards that this node leads, and the expected shards that have slots. An
 // expected shard that another node leads is read from the local follower, or omitted if led is set.
 func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (all []Part, problem string) {

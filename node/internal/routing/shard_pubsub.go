@@ -21,7 +21,7 @@ import (
 func (p *PubSub) HearsSlot(slot int) bool {
 	m := p.n.Map()
 	self := m.Nodes[p.n.ID()]
-	if !p.serves(slot) && (self == nil || !replicates(m, self, m.Serving(slot))) {
+	if !p.serves(slot) && (self == nil || !replicates(m, self, m.Serving(slot)) && !standsBy(m, self.ID)) {
 		return false
 	}
 	p.heardIn[slot].Store(m.Slots[slot])
@@ -30,11 +30,8 @@ func (p *PubSub) HearsSlot(slot int) bool {
 
 // StillHears is HearsSlot for existing subscriptions.
 func (p *PubSub) StillHears(slot int) bool {
-	if p.HearsSlot(slot) {
-		return true
-	}
 	g := p.n.Map().Serving(slot)
-	return g != nil && g.ID == p.heardIn[slot].Load() && slices.Contains(g.Members, p.n.ID())
+	return g != nil && g.ID == p.heardIn[slot].Load() && slices.Contains(g.Members, p.n.ID()) || p.HearsSlot(slot)
 }
 
 // serves reports whether this node currently serves a slot. It does not block.

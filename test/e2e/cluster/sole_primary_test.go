@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
@@ -10,17 +11,38 @@ import (
 )
 
 // TestSolePrimaryNamesOtherNodes covers libraries that know only the nodes in CLUSTER SLOTS, as redis-py
-// does. If one node leads every shard, they need another address for the time after its failure.
+// does. If one node leads every shard, they need another address for the time after its failure. Other
+// libraries send reads and subscriptions to those nodes, which must therefore act as replicas.
 func TestSolePrimaryNamesOtherNodes(t *testing.T) {
 	t.Parallel()
 	simulation.Run(t, func(t *testing.T) {
 		c := harness.New(t, harness.Options{Args: []string{"--quorate-initial-groups", "1"}})
-		e2e.Eventually(t, "the range lists three nodes", func() error {
-			r, err := e2e.Ask(c.Addr(0), "CLUSTER", "SLOTS")
-			if err == nil && (len(r.Elems) != 1 || len(r.Elems[0].Elems) != 2+3) {
-				err = fmt.Errorf("the reply is %q", r.Raw)
+		e2e.Must(t, c.WaitLeaders(t.Context(), c.Addr(0)))
+		e2e.OnCluster(t, c.Addr(0), "SET", "k", "v")
+		counted := int64(0)
+		for node := range c.Len() {
+			e2e.Eventually(t, "the range lists three nodes", func() error {
+				r, err := e2e.Ask(c.Addr(node), "CLUSTER", "SLOTS")
+				if err == nil && (len(r.Elems) != 1 || len(r.Elems[0].Elems) != 2+3) {
+					err = fmt.Errorf("the reply is %q", r.Raw)
+				}
+				return err
+			})
+			conn := e2e.DialNode(t, c, node)
+			n, _ := e2e.Do(t, conn, "DBSIZE").Int()
+			counted += n
+			e2e.Do(t, conn, "READONLY")
+			if r := e2e.Do(t, conn, "DBSIZE"); string(r.Raw) != ":1\r\n" {
+				t.Errorf("after READONLY, DBSIZE at node %d is %q", node, r.Raw)
 			}
-			return err
-		})
+			e2e.Do(t, conn, "SSUBSCRIBE", "news")
+			e2e.OnCluster(t, c.Addr(0), "SPUBLISH", "news", "hello")
+			if r, err := conn.Receive(); err != nil || !strings.Contains(string(r.Raw), "hello") {
+				t.Errorf("the subscriber at node %d gets %q: %v", node, r.Raw, err)
+			}
+		}
+		if counted != 1 { // CLUSTER NODES shows three masters, and redis-cli adds their counts.
+			t.Errorf("without READONLY, the nodes count %d keys", counted)
+		}
 	})
 }

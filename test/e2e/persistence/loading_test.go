@@ -315,6 +315,15 @@ func TestFollowerLoads(t *testing.T) {
 			t.Errorf("SET on node %d: %s", i, n)
 		}
 	}
+	for _, view := range []string{"SLOTS", "SHARDS"} { // A redirected client asks the same node for these.
+		e2e.Eventually(t, "the node that loads answers CLUSTER "+view, func() error {
+			r, err := e2e.Ask(addr, "CLUSTER", view)
+			if err == nil && len(r.Elems) < 2 {
+				t.Fatalf("CLUSTER %s: %q", view, r.Raw)
+			}
+			return err
+		})
+	}
 	pipe.open()
 	e2e.Must(t, os.WriteFile(files[0]+".again", content, 0o600))
 	e2e.Must(t, os.Rename(files[0]+".again", files[0]))
