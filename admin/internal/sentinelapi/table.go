@@ -13,8 +13,9 @@ import (
 // embeddedSessionCommands are the connection commands on a data node's Sentinel port.
 var embeddedSessionCommands = []string{"AUTH", "CLIENT", "COMMAND", "HELLO", "PING", "PSUBSCRIBE", "PUNSUBSCRIBE", "QUIT", "SUBSCRIBE", "UNSUBSCRIBE"}
 
-// dataSubcommands are the subcommands of CLIENT that concern data.
-var dataSubcommands = []string{"CACHING", "GETREDIR", "PAUSE", "TRACKING", "TRACKINGINFO", "UNBLOCK", "UNPAUSE", "NO-TOUCH"}
+// dataSubcommands are the subcommands of CLIENT that act on the clients of data. Those that only configure
+// a connection remain, because libraries such as valkey-go also send them to Sentinels.
+var dataSubcommands = []string{"PAUSE", "UNBLOCK", "UNPAUSE"}
 
 // newTable returns a table of the connection commands named in ofSessions, plus others. It omits
 // the subcommands of CLIENT that are named in without.

@@ -247,6 +247,7 @@ func TestSentinelForms(t *testing.T) {
 		theirs, ours := dial(real), dial(c.PagesAddr(1))
 		for _, command := range []string{
 			"HELLO " + proto, "PING", "PING x", "AUTH x", "AUTH x y", "ROLE", "GET a", "SELECT 0", "CLIENT ID", "CLIENT GETNAME", "CLIENT SETNAME x",
+			"CLIENT TRACKING ON OPTIN", "CLIENT CACHING YES", "CLIENT GETREDIR", "CLIENT TRACKING OFF",
 			"SENTINEL MASTERS", "SENTINEL MASTER mymaster", "SENTINEL REPLICAS mymaster", "SENTINEL SLAVES mymaster",
 			"SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SENTINEL MYID", "SENTINEL PENDING-SCRIPTS", "SENTINEL FLUSHCONFIG",
 			"SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 1 0 *", "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 x 0 *", "SENTINEL RESET nobody",
