@@ -124,7 +124,9 @@ func (p parts) Followed() ([]transport.Part, string) {
 	return toSessions(p.n.Reads.PartsFollowed(p.linearizable()))
 }
 
-func (p parts) standby() ([]transport.Part, string) { return toSessions(p.n.Reads.StandbyParts()) }
+func (p parts) standby(anyway bool) ([]transport.Part, string) {
+	return toSessions(p.n.Reads.StandbyParts(anyway))
+}
 
 // toSessions converts node.Part values to transport.Part values.
 func toSessions(parts []node.Part, problem string) ([]transport.Part, string) {

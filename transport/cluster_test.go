@@ -287,10 +287,23 @@ func TestScanWhileLeadersChange(t *testing.T) {
 		g.Do(&fsm.Unit{Reply: &resp.Writer{}, Ops: []fsm.Op{setOp(key, "v")}})
 	}
 	partA, partB := Part{a, true, []slots.Range{r(0, 3999), r(8000, 11999)}}, Part{b, true, []slots.Range{r(4000, 7999), r(12000, 16383)}}
-	for _, changes := range []int{0, 1, 2} {
+	const fromStandby = -1 // The node leads only b, and is a standby when the scan begins.
+	for _, changes := range []int{0, 1, 2, fromStandby} {
 		parts := &changingParts{now: []Part{partA, partB}}
-		_, addr := startServer(t, Options{Router: &slotRouter{groups: []Group{a, b}}, Parts: parts})
+		var standsBy atomic.Bool
+		if changes == fromStandby {
+			parts.now = []Part{partB}
+			standsBy.Store(true)
+		}
+		standby := func(anyway bool) ([]Part, string) {
+			if standsBy.Swap(false) || anyway {
+				return []Part{partA, partB}, ""
+			}
+			return nil, ""
+		}
+		_, addr := startServer(t, Options{Router: &slotRouter{groups: []Group{a, b}}, Parts: parts, StandbyParts: standby})
 		c := dial(t, addr)
+		c.do("readonly", "+OK\r\n")
 		seen, cursor := map[string]bool{}, "0"
 		for calls := 0; calls == 0 || cursor != "0"; calls++ {
 			if calls == 10 && changes > 0 { // another node leads a from now on

@@ -54,12 +54,18 @@ func (s *Session) keyless(node *Node, args [][]byte) {
 	if name == "SCAN" {
 		walk = parseWalk(args[1], s.srv.opts.Parts.Lost())
 	}
-	parts, problem := s.keylessParts(node.Item.Data, walk.lost)
+	c := node.Item.Data
+	parts, problem := s.keylessParts(c, &walk)
+	// Scripts and functions are the same in all shards. go-redis asks replicas for them without READONLY.
+	if len(parts) == 0 && problem == "" && c.Merge == nil && name != "SCAN" && !c.Flags.Has(command.Write) {
+		parts, problem = s.standbyParts(false)
+		parts = parts[:min(len(parts), 1)]
+	}
 	switch {
 	case problem != "":
 		s.reject(node, problem)
 	case len(parts) == 0:
-		s.replyInOrder(func() { s.emptyNode(name, node.Item.Data) })
+		s.replyInOrder(func() { s.emptyNode(name, c) })
 	case len(parts) == 1 && walk.epoch == 0:
 		s.addCommand(node, args, &slotLocation{slot: -1, group: parts[0].Group, stale: !parts[0].Led})
 	default:
@@ -71,10 +77,10 @@ func (s *Session) keyless(node *Node, args [][]byte) {
 
 // keylessParts returns the shards for a command without keys. A replica runs scripts on its
 // primary's first shard.
-func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem string) {
+func (s *Session) keylessParts(c *fsm.Command, walk *walkCursor) (all []Part, problem string) {
 	known, scripts := s.srv.opts.Parts, c.RunsScript() || c.RunsHere()
 	if c.Write == nil && !scripts {
-		return s.readableParts(lost)
+		return s.readableParts(walk)
 	}
 	if all, problem = known.Writable(); len(all) > 0 || problem != "" || !scripts {
 		return all, problem
@@ -87,14 +93,25 @@ func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem st
 }
 
 // readableParts returns the shards for a read without keys. READONLY shows that the client takes this
-// node for a replica, so a standby then answers for all shards.
-func (s *Session) readableParts(lost int) (all []Part, problem string) {
-	if standby := s.srv.opts.StandbyParts; s.readonly && standby != nil {
-		if all, problem = standby(); len(all) > 0 || problem != "" {
+// node for a replica, so a standby then answers for all shards. It marks a scan, which must continue
+// over them even if the primaries spread again.
+func (s *Session) readableParts(walk *walkCursor) (all []Part, problem string) {
+	if began := walk.epoch&atStandby != 0; began || s.readonly {
+		if all, problem = s.standbyParts(began); len(all) > 1 {
+			walk.epoch |= atStandby
+		}
+		if len(all) > 0 || problem != "" {
 			return all, problem
 		}
 	}
-	return s.srv.opts.Parts.Readable(lost)
+	return s.srv.opts.Parts.Readable(walk.lost)
+}
+
+func (s *Session) standbyParts(anyway bool) ([]Part, string) {
+	if s.srv.opts.StandbyParts == nil {
+		return nil, ""
+	}
+	return s.srv.opts.StandbyParts(anyway)
 }
 
 // emptyNode replies for a node without shards: a primary without slots, or a replica that gets a
@@ -206,14 +223,15 @@ func (s *Session) partReply(reply []byte, err error) ([]byte, bool) {
 // meanwhile may be missed, as in Redis.
 type walkCursor struct {
 	inner uint64 // the shard's cursor: 14 bits for the slot, 32 for the position in it
-	epoch uint64 // 7 bits of the initial Parts.Lost; 53 bits in all are exact in JavaScript
+	epoch uint64 // 6 bits of the initial Parts.Lost, and atStandby; 53 bits in all are exact in JavaScript
 	lost  int    // how many shards this node has stopped leading since then
 }
 
 const (
 	placeBits = 32
 	innerBits = placeBits + 14
-	epochs    = 1 << 7
+	epochs    = 1 << 6
+	atStandby = epochs // The scan has covered all shards; see readableParts.
 )
 
 func parseWalk(arg []byte, lost int) walkCursor {
@@ -223,7 +241,7 @@ func parseWalk(arg []byte, lost int) walkCursor {
 	if err != nil || c == 0 {
 		return walkCursor{epoch: now}
 	}
-	w := walkCursor{inner: c & (1<<innerBits - 1), epoch: c >> innerBits % epochs}
+	w := walkCursor{inner: c & (1<<innerBits - 1), epoch: c >> innerBits % (2 * epochs)}
 	w.lost = int((now - w.epoch) % epochs)
 	return w
 }

@@ -314,7 +314,7 @@ func (s *Session) txGroup(tx *transaction) (g Group, stale bool, problem string)
 	default:
 		find := s.srv.opts.Parts.Writable
 		if reads() {
-			find = func() ([]Part, string) { return s.readableParts(0) }
+			find = func() ([]Part, string) { return s.readableParts(&walkCursor{}) }
 		}
 		parts, problem := find()
 		switch {

@@ -102,8 +102,8 @@ type Options struct {
 
 	// Parts are what commands without keys are about in cluster mode, where it must be set.
 	Parts Parts
-	// StandbyParts, if set, returns all shards while this node is one of slots.Map.Standbys.
-	StandbyParts func() ([]Part, string)
+	// StandbyParts, if set, returns all shards while this node is one of slots.Map.Standbys, or anyway.
+	StandbyParts func(anyway bool) ([]Part, string)
 
 	// SpreadShard is Spread for SPUBLISH: to those of the other nodes whose clients can subscribe to channels of the slot.
 	SpreadShard func(slot int, channel, payload []byte) error

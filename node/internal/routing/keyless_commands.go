@@ -103,9 +103,11 @@ func (rd *Reads) Parts(lost int, linearizable bool) (all []Part, problem string)
 	return rd.PartsFollowed(linearizable)
 }
 
-// StandbyParts returns all shards if this node is one of slots.Map.Standbys, and otherwise none.
-func (rd *Reads) StandbyParts() (all []Part, problem string) {
-	if !standsBy(rd.n.Map(), rd.n.ID()) {
+// StandbyParts returns all shards if this node is one of slots.Map.Standbys, or anyway. That includes
+// the sole primary, whose map is out of date while it hands its shards over.
+func (rd *Reads) StandbyParts(anyway bool) (all []Part, problem string) {
+	m, self := rd.n.Map(), rd.n.ID()
+	if led := m.ByLeader(); !anyway && !standsBy(m, self) && (len(led) != 1 || led[self] == nil) {
 		return nil, ""
 	}
 	return rd.parts(func(*slots.Map, *slots.Group) bool { return true }, false)
@@ -280,7 +282,7 @@ type lostParts struct {
 }
 
 // lostRemembered is the number of losses kept. A node rarely has more during one scan.
-const lostRemembered = 127
+const lostRemembered = 63
 
 func (l *lostParts) add(group uint32) {
 	l.mu.Lock()

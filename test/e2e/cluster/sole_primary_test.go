@@ -31,6 +31,11 @@ func TestSolePrimaryNamesOtherNodes(t *testing.T) {
 			conn := e2e.DialNode(t, c, node)
 			n, _ := e2e.Do(t, conn, "DBSIZE").Int()
 			counted += n
+			for _, sub := range []string{"LOAD", "EXISTS"} {
+				if r := e2e.Do(t, conn, "SCRIPT", sub, "return 1"); r.IsError() {
+					t.Errorf("SCRIPT %s at node %d: %q", sub, node, r.Raw)
+				}
+			}
 			e2e.Do(t, conn, "READONLY")
 			if r := e2e.Do(t, conn, "DBSIZE"); string(r.Raw) != ":1\r\n" {
 				t.Errorf("after READONLY, DBSIZE at node %d is %q", node, r.Raw)
