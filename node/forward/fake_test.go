@@ -43,6 +43,7 @@ type fakeNode struct {
 	readsHere bool // Its replica answers reads while another node leads.
 
 	running  atomic.Int32              // The goroutines of Spawn.
+	cut      atomic.Bool               // The result of Cut.
 	blind    atomic.Bool               // It knows no other node as a primary.
 	staleMap atomic.Pointer[slots.Map] // Replaces m unless it is nil.
 }
@@ -123,7 +124,7 @@ func (n *fakeNode) ID() string                { return n.id }
 func (n *fakeNode) Map() *slots.Map           { return cmp.Or(n.staleMap.Load(), n.m) }
 func (n *fakeNode) Mux() *peer.Mux            { return n.mux }
 func (n *fakeNode) Several() bool             { return true }
-func (n *fakeNode) Cut() bool                 { return false }
+func (n *fakeNode) Cut() bool                 { return n.cut.Load() }
 func (n *fakeNode) Stopping() <-chan struct{} { return n.stopping }
 
 func (n *fakeNode) Spawn(f func()) bool {

@@ -348,9 +348,17 @@ func (f *Group) gone() bool { return f.id != First && f.fw.n.Map().Groups[f.id] 
 // Do implements transport.Group. A batch under the lock on all keys is not retried, because that
 // lock ends with the primary's term.
 func (f *Group) Do(u *fsm.Unit) error {
+	do, writes := f.doWithRetries, u.Writes()
 	if u.Held != 0 {
-		return f.doHeld(u)
+		do = f.doHeld
 	}
+	if err := do(u); writes || !errors.Is(err, store.ErrUncertain) {
+		return err
+	}
+	return store.ErrNotLeader // A read whose answer is lost has had no effect.
+}
+
+func (f *Group) doWithRetries(u *fsm.Unit) error {
 	first := u.Waiter
 	begin := func() { // Each attempt has its own waiter.
 		if first != nil {

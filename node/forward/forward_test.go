@@ -93,6 +93,26 @@ func TestLeaderDies(t *testing.T) {
 	}
 }
 
+// TestLostReadIsNotUncertain loses the answer to a read at a node that then stops retrying, because it is
+// cut off. The session must learn that nothing was executed.
+func TestLostReadIsNotUncertain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newFakes(t, 2)
+		defer closeFakes(nodes)
+		a, dies := nodes[0], nodes[1]
+		a.leader.Store(dies)
+		dies.leads.Store(true)
+		dies.asked = func() {
+			if !a.cut.Swap(true) {
+				a.net.Crash(dies.name)
+			}
+		}
+		if err := a.fw.Group().Do(unit("GET", "n")); err != store.ErrNotLeader {
+			t.Errorf("GET fails with %v", err)
+		}
+	})
+}
+
 // TestGoneBeforeNextAttempt: a client closes its connection while its write looks for a leader. It isn't begun then: the client may have sent it
 // again elsewhere.
 func TestGoneBeforeNextAttempt(t *testing.T) {

@@ -136,14 +136,10 @@ func (f *Group) askHold(ctx context.Context, number uint64) (at *slots.Node, ser
 
 // doHeld runs a batch under the lock on all keys, without retries.
 func (f *Group) doHeld(u *fsm.Unit) error {
-	err := f.atPrimary(func(g *store.Group) error {
+	return f.atPrimary(func(g *store.Group) error {
 		f.breakWatches(u)
 		return g.Do(u)
 	}, func(to *slots.Node) error { return f.forward(to, u) })
-	if errors.Is(err, store.ErrUncertain) && !u.Writes() {
-		return store.ErrNotLeader // The caller may repeat a read under a new lock.
-	}
-	return err
 }
 
 // hold is the lock on all keys, taken in every shard for one operation.
