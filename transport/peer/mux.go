@@ -41,6 +41,7 @@ type Mux struct {
 	strangers strangers
 	refusals  refusals
 	heard     heard
+	workers   workers
 	delivered atomic.Uint64 // see Delivered
 
 	mu       sync.Mutex
@@ -289,6 +290,7 @@ const monitorTicks = 5
 func (m *Mux) monitor() {
 	tick := time.NewTicker(max(m.opts.StallTimeout/monitorTicks, time.Millisecond))
 	defer tick.Stop()
+	defer m.workers.dismiss(true)
 	for n := 1; ; n++ {
 		select {
 		case <-m.ctx.Done():
@@ -296,6 +298,7 @@ func (m *Mux) monitor() {
 		case <-tick.C:
 		}
 		m.refusals.tick()
+		m.workers.dismiss(false)
 		m.tickRetired()
 		if n%reviewTicks == 0 {
 			m.review()

@@ -217,8 +217,7 @@ func (s *incoming) runInline(id uint64, h InlineHandler, req []byte) {
 // untimed is from what limit on, in milliseconds, a handler gets no timer: the other end says when it gives up.
 const untimed = 3600_000
 
-// run starts a handler in a goroutine. It is owned by the connection, ends when
-// the handler returns, and reports through the answer.
+// run starts a handler on a worker. The connection's end cancels it, and it reports through the answer.
 func (s *incoming) run(id uint64, c class, h Handler, req []byte, limit uint32) {
 	var ctx context.Context
 	var cancel context.CancelFunc
@@ -241,7 +240,7 @@ func (s *incoming) run(id uint64, c class, h Handler, req []byte, limit uint32) 
 		return
 	}
 	cluster := s.cluster // Only the reader may access the field.
-	begun := s.m.spawn(func() {
+	job := func() {
 		resp, err := h(ctx, s.node, req)
 		fault.Panic(fault.PeerRequest, req)
 		if err == nil && len(resp) >= knob.BulkFrame.Of(bulkSize) {
@@ -264,8 +263,8 @@ func (s *incoming) run(id uint64, c class, h Handler, req []byte, limit uint32) 
 		default:
 			s.answer(id, resp, true)
 		}
-	})
-	if !begun {
+	}
+	if !s.m.workers.run(job, s.m.spawn) {
 		cancel()
 	}
 }
