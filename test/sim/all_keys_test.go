@@ -70,10 +70,27 @@ func TestCrashDuringWriteBackCommands(t *testing.T) {
 	}
 }
 
+// awaitPreferredPrimaries must precede a stall of all replicas of a new shard. A stall during the transfer
+// of that shard would leave it without a primary.
+func (c *cluster) awaitPreferredPrimaries() {
+	c.wait("each shard has its preferred primary", time.Minute, func() bool {
+		for i := range c.members {
+			n := c.nodeAt(i)
+			for id, g := range n.Groups() {
+				if mg := n.Map().Groups[id]; id != slots.FirstGroup && (mg == nil || (g.Serving() != 0) != (mg.Preferred == n.ID())) {
+					return false
+				}
+			}
+		}
+		return c.complete()
+	})
+}
+
 // TestCoordinatorCannotCommit stalls the coordinating shard after the participants have locked their keys.
 func TestCoordinatorCannotCommit(t *testing.T) {
 	for command, blocksOthers := range map[string]bool{"DBSIZE": false, "FLUSHDB": true} {
 		onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+			c.awaitPreferredPrimaries()
 			m := c.nodeAt(0).Map()
 			coordinator, unrelated := slices.Max(m.GroupIDs()), "x"
 			for m.Slots[hashslot.Of([]byte(unrelated))] == coordinator {
@@ -122,18 +139,7 @@ func TestLeaseExpiresBetweenLocks(t *testing.T) {
 // A command waits for the keys of a transaction that is slow, but whose shards all answer.
 func TestSlowTransactionIsAwaited(t *testing.T) {
 	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
-		// A stall during the transfer of a new shard would leave that shard without a primary.
-		c.wait("each shard has its preferred primary", time.Minute, func() bool {
-			for i := range c.members {
-				n := c.nodeAt(i)
-				for id, g := range n.Groups() {
-					if mg := n.Map().Groups[id]; id != slots.FirstGroup && (mg == nil || (g.Serving() != 0) != (mg.Preferred == n.ID())) {
-						return false
-					}
-				}
-			}
-			return c.complete()
-		})
+		c.awaitPreferredPrimaries()
 		for _, member := range c.members {
 			member.stalled.Store(slices.Max(c.nodeAt(0).Map().GroupIDs()))
 			time.AfterFunc(8*time.Second, func() { member.stalled.Store(0) })
