@@ -86,13 +86,19 @@ func (s *Server) SetUp(f Features) error {
 	}
 	if s.Cluster { // Each primary has its own scripts.
 		for _, addr := range s.Addrs() {
-			if err := s.runAll(addr, f.loadScripts()); err != nil && !strings.HasSuffix(err.Error(), "not the primary of any shard") {
+			if err := s.runAll(addr, f.loadScripts()); err != nil && !leadsNothing(err) {
 				return err
 			}
 		}
 		f.Cached = false
 	}
 	return s.runAll(s.addr(0), f.Setup())
+}
+
+// leadsNothing reports whether a cluster node has refused a command because it is no primary. A standby
+// accepts scripts, but refuses functions as a replica does.
+func leadsNothing(err error) bool {
+	return strings.HasSuffix(err.Error(), "not the primary of any shard") || strings.Contains(err.Error(), "-READONLY")
 }
 
 func (s *Server) runAll(addr string, commands [][]string) error {
