@@ -181,14 +181,21 @@ func (f *Group) settle(t *ticket, abandoned func() bool) error {
 		}
 		return dispatch.Advanced()
 	})
-	for deadline := time.Now().Add(settleTimeout); err == nil; {
-		err = t.replica.Reach(store.Mark{Index: b.index, Entry: b.term, Term: b.term}, retryLimit)
-		if err != store.ErrNotLeader || f.Here() == nil && f.Leader() == nil || time.Now().After(deadline) {
-			break
-		}
-		err = nil
+	if err != nil {
+		return err
 	}
-	return err
+	for deadline := time.Now().Add(settleTimeout); ; {
+		switch err = t.replica.Reach(store.Mark{Index: b.index, Entry: b.term, Term: b.term}, retryLimit); {
+		case err != store.ErrNotLeader:
+			return err
+		case f.fw.RetriesEnded():
+			return store.ErrClosed
+		case abandoned != nil && abandoned():
+			return store.ErrAbandoned
+		case f.Here() == nil && f.Leader() == nil || time.Now().After(deadline):
+			return err
+		}
+	}
 }
 
 // askBarrier has the current primary settle all attempts of a term that this node has made so far.

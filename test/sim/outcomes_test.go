@@ -247,6 +247,41 @@ func TestOutcomeAwaitsSlowSuccessor(t *testing.T) {
 	})
 }
 
+// TestRecoveryEndsAtStuckReplica loses the answer to a blocking pop at a node whose replica does not
+// advance. The pop waits for its outcome, but must end when its client leaves or its node stops.
+func TestRecoveryEndsAtStuckReplica(t *testing.T) {
+	for _, stops := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newPlain(t)
+			defer c.close()
+			primary, follower := c.ledBy(), (c.ledBy()+1)%3
+			<-c.later(primary, "RPUSH jobs job")
+			c.members[follower].stalled.Store(1)
+			defer c.members[follower].stalled.Store(0)
+			c.members[primary].held.Store(int64(200 * time.Millisecond))
+			patience, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			u := &fsm.Unit{Ops: []fsm.Op{operation("BLPOP jobs 0")}, Reply: &resp.Writer{Proto: 2}, Client: 1,
+				Waiter: &fsm.Waiter{Wake: func() {}}, Abandoned: func() bool { return !stops && patience.Err() != nil }}
+			forwarder, ended := c.nodeAt(follower).Forwarder, make(chan error, 1)
+			if stops {
+				defer forwarder.LimitRetries(patience)()
+			}
+			go func() { ended <- forwarder.Sessions().Do(u) }()
+			time.Sleep(100 * time.Millisecond)
+			c.net.Reset(c.members[primary].name, c.members[follower].name)
+			select {
+			case err := <-ended:
+				if err != store.ErrUncertain || patience.Err() == nil {
+					t.Errorf("stops=%v: the pop ends too early, or wrongly: %v", stops, err)
+				}
+			case <-time.After(40 * time.Second):
+				t.Errorf("stops=%v: the pop still waits", stops)
+			}
+		})
+	}
+}
+
 // TestWaitRenewedAfterSnapshot lets the node of a blocked pop catch up by a snapshot. Its log can then no
 // longer show whether the pop was served, so its session must send the pop again while the primary lives.
 func TestWaitRenewedAfterSnapshot(t *testing.T) {
