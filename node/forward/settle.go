@@ -184,15 +184,26 @@ func (f *Group) settle(t *ticket, abandoned func() bool) error {
 	if err != nil {
 		return err
 	}
-	for deadline := time.Now().Add(settleTimeout); ; {
-		switch err = t.replica.Reach(store.Mark{Index: b.index, Entry: b.term, Term: b.term}, retryLimit); {
+	return f.reach(b, abandoned)
+}
+
+// reach waits until the local replica has applied a barrier. That replica may be far behind, and catches
+// up no further while its node stops, so the wait proceeds in short steps.
+func (f *Group) reach(b *barrier, abandoned func() bool) error {
+	began := time.Now()
+	for led := began; ; {
+		err := b.replica.Reach(store.Mark{Index: b.index, Entry: b.term, Term: b.term}, slowAfter)
+		if f.Here() != nil || f.Leader() != nil {
+			led = time.Now()
+		}
+		switch {
 		case err != store.ErrNotLeader:
 			return err
-		case f.fw.RetriesEnded():
+		case f.fw.stopping() || f.fw.RetriesEnded():
 			return store.ErrClosed
 		case abandoned != nil && abandoned():
 			return store.ErrAbandoned
-		case f.Here() == nil && f.Leader() == nil || time.Now().After(deadline):
+		case time.Since(led) > retryLimit || time.Since(began) > settleTimeout:
 			return err
 		}
 	}

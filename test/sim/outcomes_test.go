@@ -282,6 +282,32 @@ func TestRecoveryEndsAtStuckReplica(t *testing.T) {
 	}
 }
 
+// TestCloseWithLostWait closes a node whose replica is too slow to show whether a blocked pop was served.
+func TestCloseWithLostWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newPlain(t)
+		defer c.close()
+		primary, follower := c.ledBy(), (c.ledBy()+1)%3
+		w := c.awaitJob(t, follower)
+		c.members[follower].stalled.Store(1)
+		defer c.members[follower].stalled.Store(0)
+		c.net.Isolate(c.members[follower].name)
+		<-c.later(primary, "SET k v")
+		time.Sleep(time.Minute) // The primary stops trying to report the end of the wait.
+		c.net.Rejoin(c.members[follower].name)
+		if time.Sleep(10 * time.Second); w.Ended() {
+			t.Fatal("the wait has ended before its outcome is known")
+		}
+		gone := c.crashing(follower)
+		time.Sleep(time.Second)
+		if !w.Ended() {
+			t.Error("the node is closing, but still waits for the outcome")
+		}
+		c.members[follower].stalled.Store(0)
+		<-gone
+	})
+}
+
 // TestWaitRenewedAfterSnapshot lets the node of a blocked pop catch up by a snapshot. Its log can then no
 // longer show whether the pop was served, so its session must send the pop again while the primary lives.
 func TestWaitRenewedAfterSnapshot(t *testing.T) {
