@@ -282,6 +282,7 @@ func (s *Server) dropLost() {
 	s.endHopeless()
 	if s.opts.StillHears != nil {
 		s.hub.dropLost(s.opts.StillHears)
+		s.retireMapFollowers()
 	} else if s.opts.Hears != nil {
 		s.hub.dropLost(s.opts.Hears)
 	}

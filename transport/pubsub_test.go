@@ -85,6 +85,25 @@ func TestShardChannels(t *testing.T) {
 	c.values("pubsub shardchannels", "*[]")
 }
 
+// TestFormerPrimaryDropsIORedis checks that only ioredis loses its shard subscription with the primary.
+func TestFormerPrimaryDropsIORedis(t *testing.T) {
+	var deposed atomic.Bool
+	s, addr := startServer(t, Options{Router: &slotRouter{groups: []Group{newFakeGroup(fsm.Options{}), nil}},
+		Hears: func(int) bool { return !deposed.Load() }, StillHears: func(int) bool { return true }})
+	ioredis, other := resp3(t, addr), resp3(t, addr)
+	ioredis.values("client setname "+mapFollower+":app", "+OK")
+	for _, c := range []*client{ioredis, other} {
+		c.values("ssubscribe bar", ">[$ssubscribe $bar :1]")
+	}
+	deposed.Store(true)
+	s.CheckSlots()
+	ioredis.closed()
+	s.PublishShard([]byte("bar"), []byte("y"))
+	if got := other.value(); got != ">[$smessage $bar $y]" {
+		t.Errorf("the other subscriber gets %s", got)
+	}
+}
+
 func TestKeyspaceEvents(t *testing.T) {
 	s, addr := hearingServer(t)
 	c, w := dial(t, addr), dial(t, addr)

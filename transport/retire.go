@@ -1,6 +1,12 @@
 package transport
 
-import "github.com/quorate/quorate/fsm"
+import (
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/slots/hashslot"
+)
 
 // A demoted primary closes its clients' connections, because libraries ask a Sentinel for the
 // primary when they connect, but not when they get -READONLY. Redis Sentinel uses CLIENT KILL TYPE
@@ -13,6 +19,25 @@ import "github.com/quorate/quorate/fsm"
 func (s *Server) Retire() {
 	for _, c := range s.sessions.all() {
 		if k := c.kind(); (k == typeNormal || k == typePubSub) && !c.auth.operator {
+			c.retire()
+		}
+	}
+}
+
+// mapFollower begins the name of ioredis's connections for shard channels.
+const mapFollower = "ioredis-cluster(ssubscriber)"
+
+// retireMapFollowers closes the connections through which ioredis hears a shard that has another primary.
+// That library subscribes there too, but keeps its connection to this node, and so would get each message
+// twice. It ignores SUNSUBSCRIBE. Other libraries keep their subscriptions, because some do not follow a
+// redirection when they reconnect.
+func (s *Server) retireMapFollowers() {
+	if s.opts.Hears == nil || s.hub.size(shardChannels) == 0 {
+		return
+	}
+	moved := func(channel string) bool { return !s.opts.Hears(int(hashslot.Of([]byte(channel)))) }
+	for _, c := range s.sessions.all() {
+		if strings.HasPrefix(c.published().name, mapFollower) && slices.ContainsFunc(c.subs.list(shardChannels), moved) {
 			c.retire()
 		}
 	}
