@@ -36,13 +36,14 @@ func (g *Group) termFor(reqs []*request, serving uint64) uint64 {
 // doubts reports whether Raft has answered an entry with err without deciding it, and clients wait for
 // it. It then takes over the entry, and answers them later.
 func (g *Group) doubts(b *proposal, err error) bool {
-	forClient := func(q *request) bool { return q.unit.Client != 0 || q.unit.Borrowed() != nil }
-	if err != ErrUncertain || b.term == 0 || len(b.served) == 0 && b.cut == nil && !slices.ContainsFunc(b.requests, forClient) {
+	if err != ErrUncertain || b.term == 0 {
 		return false
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if b.applied || b.left {
+	// The requests of an entry that was left have been answered, and may already be in use again.
+	forClient := func(q *request) bool { return q.unit.Client != 0 || q.unit.Borrowed() != nil }
+	if b.applied || b.left || len(b.served) == 0 && b.cut == nil && !slices.ContainsFunc(b.requests, forClient) {
 		return false
 	}
 	b.behind = nil // The proposer continues with them.

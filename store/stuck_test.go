@@ -53,12 +53,18 @@ func TestStuckEntry(t *testing.T) {
 		defer g.queue.mu.Unlock()
 		return len(g.queue.waiting) > 0
 	})
+	g.mu.RLock()
+	stuck := g.pending[0]
+	g.mu.RUnlock()
 	g.abandonStuck(0)
 	if err := <-first; !errors.Is(err, ErrUncertain) {
 		t.Errorf("in the entry: %v", err)
 	}
 	if err := <-second; !errors.Is(err, ErrNoSpace) {
 		t.Errorf("behind it: %v", err)
+	}
+	if g.doubts(stuck, ErrUncertain) { // As if the leader stepped down now. The requests are no longer its own.
+		t.Error("an entry whose clients have their answers is taken over")
 	}
 	if _, err := do("INCR", "n"); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("later: %v", err)
