@@ -63,7 +63,8 @@ func TestStuckEntry(t *testing.T) {
 	if err := <-second; !errors.Is(err, ErrNoSpace) {
 		t.Errorf("behind it: %v", err)
 	}
-	if g.doubts(stuck, ErrUncertain) { // As if the leader stepped down now. The requests are no longer its own.
+	// As if the entry named its term, and the leader stepped down now. The requests have been recycled.
+	if g.doubts(&proposal{term: g.Serving(), left: stuck.left, requests: stuck.requests}, ErrUncertain) {
 		t.Error("an entry whose clients have their answers is taken over")
 	}
 	if _, err := do("INCR", "n"); !errors.Is(err, ErrNoSpace) {
