@@ -120,6 +120,7 @@ func (n *Node) deliverMessages(group uint32, o *store.GroupOptions) {
 	if n.core.ClusterMode() || n.core.Options.Clients == nil {
 		return
 	}
+	n.delivery.Reopen(group)
 	m := &shardMessages{n: n.core.Core, hub: n.delivery, group: group, events: o.Machine.Events, publish: o.Machine.Publish}
 	listening := o.Machine.Listening
 	o.Machine.Messages = m

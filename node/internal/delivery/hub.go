@@ -276,6 +276,14 @@ func (h *Hub) Follow(group uint32) {
 	h.backlogLocked(group).leads = false
 }
 
+// Reopen must be called before a replica replays its log. The shard's backlog would otherwise have
+// messages twice, which receivers cannot tell from two equal messages of one entry.
+func (h *Hub) Reopen(group uint32) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.backlogLocked(group).take()
+}
+
 func (h *Hub) backlogLocked(group uint32) *backlog {
 	b := h.shards[group]
 	if b == nil {

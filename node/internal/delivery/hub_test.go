@@ -115,6 +115,27 @@ func TestReturningPrimaryRepeatsNothing(t *testing.T) {
 	})
 }
 
+// TestReopenedReplicaRepeatsNothing covers a follower that replays its log, as a promoted witness does,
+// and then becomes the primary.
+func TestReopenedReplicaRepeatsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startNodes(t, "a", "b")
+		time.Sleep(time.Second)
+		follower, entry := nodes[1].hub, Position{Group: 1, Index: 7, Time: time.Now().UnixMilli()}
+		for range 2 {
+			follower.Reopen(1)
+			follower.Emit(entry, false, Published, []byte("channel"), []byte("once"))
+		}
+		follower.Lead(1)
+		synctest.Wait()
+		for _, n := range nodes {
+			if !slices.Equal(n.received, []string{"once"}) {
+				t.Errorf("the subscriber at %s has received %q", n.id, n.received)
+			}
+		}
+	})
+}
+
 // TestFrozenSenderBlamesNobody lets a batch's time limit pass while its sender is frozen.
 func TestFrozenSenderBlamesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
