@@ -319,6 +319,7 @@ func (g *Group) onLeader(ctx context.Context, term uint64) error {
 	// have been elected. If this node's clock was ahead, the shard's time would jump forward and
 	// then stand still.
 	g.readTime.Store(0)
+	g.Limit(Enough) // Only a leader is told of a shortage, so one from an earlier term may be over.
 	g.mu.Lock()
 	g.machine.Waiting.BreakWatches() // this node cannot know whether the keys changed
 	g.mu.Unlock()

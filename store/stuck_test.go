@@ -79,3 +79,16 @@ func TestStuckEntry(t *testing.T) {
 		t.Errorf("INCR: %q %v, want 2", got, err)
 	}
 }
+
+// TestShortageEndsWithTerm checks that a leader does not refuse writes for the full disks of an earlier term.
+func TestShortageEndsWithTerm(t *testing.T) {
+	files, err := OpenFiles(t.TempDir(), false, hclog.NewNullLogger())
+	must(t, err)
+	g, addr := openLonely(t, files, nil, 0)
+	g.Limit(Spent)
+	must(t, g.Bootstrap([]raft.Server{{ID: "a", Address: addr}}))
+	waitUntil(t, "it serves", func() bool { return g.Serving() != 0 })
+	if got := Shortage(g.sizeEstimate.majority.Load()); got != Enough {
+		t.Errorf("the new leader assumes the shortage %d", got)
+	}
+}
