@@ -136,6 +136,19 @@ func TestClusterLifeUnderLoad(t *testing.T) {
 		x.check(keys)
 	}
 
+	// Until a shard returns to its preferred primary, both that and the interim one count its keys.
+	returnShards := func() {
+		t.Helper()
+		returnAfter := func(seconds string) {
+			for _, node := range members {
+				x.prints("redis-cli -p $"+strconv.Itoa(node)+" config set quorate-spread-leaders-after "+seconds, "OK")
+			}
+		}
+		returnAfter("0")
+		e2e.Eventually(t, "the shards have returned", func() error { return e2e.CheckPreferredLeaders(harness.Addr(x.ports[0])) })
+		returnAfter("300")
+	}
+
 	l.curve.BeginStep("two nodes are added")
 	for _, add := range []string{"$6", "$7"} {
 		x.says("[OK] New node added correctly.", "redis-cli --cluster add-node 127.0.0.1:"+add+" 127.0.0.1:$0")
@@ -163,6 +176,8 @@ func TestClusterLifeUnderLoad(t *testing.T) {
 	x.works("redis-cli --cluster check 127.0.0.1:$0")
 	l.curve.BeginStep("the killed node is back")
 	e2e.Must(t, x.nodes[1].Start())
+	x.complete(members)
+	returnShards()
 	wellAgain()
 	l.curve.BeginStep("the rest is rebalanced")
 	x.works(rebalance)
@@ -200,11 +215,7 @@ func TestClusterLifeUnderLoad(t *testing.T) {
 		e2e.Must(t, x.nodes[node].Start())
 		x.complete(members)
 	}
-	// Until a shard returns to its preferred primary, both that and the interim one count its keys.
-	for _, node := range members {
-		x.prints("redis-cli -p $"+strconv.Itoa(node)+" config set quorate-spread-leaders-after 0", "OK")
-	}
-	e2e.Eventually(t, "the shards have returned", func() error { return e2e.CheckPreferredLeaders(harness.Addr(x.ports[0])) })
+	returnShards()
 	wellAgain()
 	l.curve.BeginStep("nothing happens")
 	time.Sleep(time.Second) // Record a baseline.

@@ -50,8 +50,10 @@ func TestFewDescriptorsInCluster(t *testing.T) {
 					e2e.Must(t, c.Kill(i))
 				}
 				l.Wait(20)
+				release[2*i]() // Otherwise, these clients may take every descriptor before the test connects.
 				e2e.Must(t, c.Restart(i))
 				e2e.Must(t, c.WaitReady(context.Background()))
+				release[2*i] = hog(t, c.Addr(i), limit/2-10)
 				l.Wait(20)
 			}
 			for i := range c.Len() {
