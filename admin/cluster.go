@@ -33,12 +33,10 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 	const perNode = "O(N) where N is the total number of Cluster nodes"
 	slaves := sub("SLAVES", 3, "3.0.0", "O(1)", "Lists the replicas of a node, as REPLICAS does.", "node-id", cc.clusterReplicas, changes)
 	slaves.Deprecated, slaves.ReplacedBy = "5.0.0", "`CLUSTER REPLICAS`"
-	ranges := sub("SLOTS", 2, "3.0.0", perNode, "Lists the ranges of slots with the nodes that serve them.", "", cc.clusterSlots, changes)
+	ranges := sub("SLOTS", 2, "3.0.0", perNode, "Lists the ranges of slots with the nodes that serve them.", "", cc.onceMapped(cc.clusterSlots), changes)
 	ranges.Deprecated, ranges.ReplacedBy = "7.0.0", "`CLUSTER SHARDS`"
-	shards := sub("SHARDS", 2, "7.0.0", "O(N) where N is the total number of cluster nodes", "Lists the shards with their slots and nodes.", "", cc.clusterShards, changes)
-	for _, c := range []*transport.Command{ranges, shards} {
-		c.Run, c.Redirects = cc.onceMapped(c.Run), true
-	}
+	shards := sub("SHARDS", 2, "7.0.0", "O(N) where N is the total number of cluster nodes", "Lists the shards with their slots and nodes.", "", cc.onceMapped(cc.clusterShards), changes)
+	ranges.Redirects, shards.Redirects = true, true
 	ofOperators := []*transport.Command{
 		sub("REPLICAS", 3, "5.0.0", "O(1)", "Lists the replicas of a node.", "node-id", cc.clusterReplicas, changes),
 		slaves,
@@ -126,15 +124,15 @@ func (cc *ClusterCommands) inCluster(run func(*transport.Session, [][]byte)) fun
 	}
 }
 
-// onceMapped refuses a command at a node that is loading, until it knows the primary of every slot.
+// onceMapped refuses a command until the node has a slot map, and while it is loading, until it knows the
+// primary of every slot. Libraries adopt an empty map, but ask another node after an error.
 func (cc *ClusterCommands) onceMapped(run func(*transport.Session, [][]byte)) func(*transport.Session, [][]byte) {
 	return func(s *transport.Session, args [][]byte) {
-		if cc.a.Node.Startup.Loading() {
-			m := cc.a.Node.Map()
-			if slices.ContainsFunc(m.Slots[:], func(group uint32) bool { return m.LeaderOf(m.Groups[group]) == nil }) {
-				s.Error(errLoading)
-				return
-			}
+		m := cc.a.Node.Map()
+		leaderless := func(group uint32) bool { return m.LeaderOf(m.Groups[group]) == nil }
+		if m.Cluster == "" || cc.a.Node.Startup.Loading() && slices.ContainsFunc(m.Slots[:], leaderless) {
+			s.Error(errLoading)
+			return
 		}
 		run(s, args)
 	}

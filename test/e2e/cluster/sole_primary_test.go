@@ -51,3 +51,25 @@ func TestSolePrimaryNamesOtherNodes(t *testing.T) {
 		}
 	})
 }
+
+// TestNodeWithoutMapShowsNone restarts a node that cannot learn the slot map. go-redis would adopt an empty
+// reply, and then fail every command with "cluster has no nodes". After an error, it asks another node.
+func TestNodeWithoutMapShowsNone(t *testing.T) {
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		c := harness.New(t, harness.Options{})
+		for node := range c.Len() {
+			e2e.Must(t, c.Kill(node))
+		}
+		e2e.Must(t, c.Restart(0))
+		e2e.Eventually(t, "the node has loaded", func() error {
+			_, err := e2e.Ask(c.Addr(0), "CLUSTER", "MYID")
+			return err
+		})
+		for _, view := range []string{"SLOTS", "SHARDS"} {
+			if r, err := e2e.Ask(c.Addr(0), "CLUSTER", view); err == nil && len(r.Elems) == 0 {
+				t.Errorf("CLUSTER %s is empty", view)
+			}
+		}
+	})
+}
