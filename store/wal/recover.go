@@ -67,8 +67,9 @@ func (w *WAL) load() error {
 			return &DamageError{s.path, s.end, fmt.Sprintf("batch %d is invalid, but all up to batch %d were synced", w.seq, synced)}
 		}
 	}
-	if err := w.indexGroups(); err != nil {
-		return err
+	if w.indexGroups(); len(w.gaps) > 0 {
+		s, gap := w.segments[len(w.segments)-1], w.gaps[0]
+		return &DamageError{s.path, s.end, fmt.Sprintf("entry %d of group %d is missing", gap.index, gap.group)}
 	}
 	w.durable = w.seq - 1
 	if last := len(w.segments) - 1; last >= 0 && !w.look {
@@ -99,17 +100,16 @@ func (w *WAL) segmentNumbers() (all []uint64, err error) {
 	return all, nil
 }
 
-// indexGroups makes the groups' indexes of their histories.
-func (w *WAL) indexGroups() error {
-	for id, x := range w.replay {
-		done, err := x.finish()
-		if err != nil {
-			return fmt.Errorf("the log in %s is damaged: group %d: %w", w.dir, id, err)
+// indexGroups builds the groups' indexes from their histories. A group with a gap gets the entries
+// after the gap, and is listed in w.gaps.
+func (w *WAL) indexGroups() {
+	for id, h := range w.replay {
+		x := h.finish()
+		if w.groups[id] = x; x.count < uint64(len(h.places)) {
+			w.gaps = append(w.gaps, change{group: id, kind: kindTrim, index: h.last - x.count})
 		}
-		w.groups[id] = done
 	}
 	w.replay = nil
-	return nil
 }
 
 // loadSegment reads the batches of a segment up to the first invalid one. Behind
@@ -274,21 +274,15 @@ func (h *history) forget(first, last uint64) {
 	}
 }
 
-// finish turns the history into an index, which must have no gap.
-func (h *history) finish() (*index, error) {
+// finish returns an index of the entries after the history's last gap.
+func (h *history) finish() *index {
+	first := h.last + 1
+	for h.places[first-1].seg != nil {
+		first--
+	}
 	x := &index{}
-	if len(h.places) == 0 {
-		return x, nil
-	}
-	first := h.last
-	for i := range h.places {
-		first = min(first, i)
-	}
-	if n := h.last - first + 1; n != uint64(len(h.places)) {
-		return nil, fmt.Errorf("entries %d to %d should be there, but only %d are", first, h.last, len(h.places))
-	}
 	for i := first; i <= h.last; i++ {
 		x.put(i, h.places[i])
 	}
-	return x, nil
+	return x
 }

@@ -12,9 +12,11 @@ import (
 // groups lose: the records of a damaged batch can't be identified, and each batch builds on those before
 // it. The files stay beside the log with another name, which Repair returns.
 //
-// Before anything changes, prepare is given the log as it will be, to be read. After an error of its own, and
-// also where entries from before the damage would be missing, everything stays as it is. After a
-// crash Repair can be repeated. A log without damage is left alone.
+// Compaction may have deleted older entries because of records that follow the damage. If that leaves a
+// gap, the group also loses the entries before the gap.
+//
+// Before anything changes, prepare receives the log as it will be, for reading. If it fails, nothing
+// changes. Repair can be repeated after a crash, and does not change a log without damage.
 func Repair(dir string, prepare func(*WAL) error) (kept []string, err error) {
 	return repair(osFiles{}, dir, prepare)
 }
@@ -27,13 +29,34 @@ func repair(fs fileSystem, dir string, prepare func(*WAL) error) (kept []string,
 	if !errors.As(err, &damage) {
 		return nil, err
 	}
-	if err := w.indexGroups(); err != nil {
-		return nil, fmt.Errorf("%w; and after discarding the entries that follow: %w", damage, err)
-	}
+	w.indexGroups()
 	if err := prepare(w); err != nil {
 		return nil, err
 	}
-	return w.cut()
+	if kept, err = w.cut(); err != nil || len(w.gaps) == 0 {
+		return kept, err
+	}
+	return kept, w.trimGaps()
+}
+
+// trimGaps records that the entries before the gaps are deleted. It uses a new segment, because the last
+// one may be full.
+func (w *WAL) trimGaps() error {
+	path := segmentPath(w.dir, w.seq)
+	if err := w.replace(path); err != nil {
+		return err
+	}
+	s, err := openSegment(w.opt.fs, path, w.seq)
+	if err != nil {
+		return err
+	}
+	b := newBatch()
+	for _, gap := range w.gaps {
+		b.mark(gap.group, gap.kind, gap.index)
+	}
+	seal(b.buf, s.salt, w.seq, w.seq-1)
+	_, err = w.put(s, s.end, b.buf, false)
+	return errors.Join(err, s.close())
 }
 
 // damagedMark stands behind the name of a segment that Repair has kept.

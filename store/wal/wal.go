@@ -52,6 +52,7 @@ type WAL struct {
 	mu       sync.Mutex
 	groups   map[uint32]*index
 	replay   map[uint32]*history // only while the log is loaded
+	gaps     []change            // The trims that would remove the gaps of a damaged log.
 	damage   map[uint32]*groupDamage
 	segments []*segment // oldest first; the last one is written to
 	seq      uint64     // of the next batch
