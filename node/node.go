@@ -230,9 +230,27 @@ func (n *Node) openControl() error {
 		// Exits at the latest when the node stops.
 		n.core.Spawn(func() { n.Replication.RevokeTakeover(*id.Successor) })
 	} else if id.Cluster != "" {
-		return n.replicas.OpenControl()
+		err := n.replicas.OpenControl()
+		if err != nil && n.discardDamagedControl() {
+			return n.replicas.OpenControl()
+		}
+		return err
 	}
 	return nil
+}
+
+// discardDamagedControl reports whether the control replica has a damaged snapshot, and will start
+// without its files next time.
+func (n *Node) discardDamagedControl() bool {
+	if n.Control() != nil {
+		return false
+	}
+	files, _, err := n.replicas.OpenFiles(core.ControlGroup, 1)
+	if err != nil {
+		return false
+	}
+	defer files.Close()
+	return n.Repair.DiscardIfDamaged(core.ControlGroup, n.ID(), files)
 }
 
 // Close stops the node and closes its replicas. Call Leadership.HandOver first to avoid elections.

@@ -75,6 +75,40 @@ func TestDamagedSnapshotAtStart(t *testing.T) {
 	})
 }
 
+// TestDamagedMapSnapshotAtStart checks that a node copies the slot map again, and keeps its shards.
+func TestDamagedMapSnapshotAtStart(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		c := startClusterWith(t, 3, calm)
+		c.wait("all slots served", c.serves)
+		if _, err := c.do("SET", "kept", "value"); err != nil {
+			t.Fatal(err)
+		}
+		c.wait("enough entries for a snapshot", func() bool {
+			for range 200 {
+				for _, n := range c.nodes {
+					_, _ = n.Control().Apply([]byte(`{"v":1}`)) // An empty change, which only the leader accepts.
+				}
+			}
+			return c.nodes[2].Control().Status().LastIndex > 1100
+		})
+		var paths []string
+		c.wait("node 2 has a snapshot of the map", func() bool {
+			paths, _ = filepath.Glob(filepath.Join(datadir.GroupDir(c.opts[2].Dir, datadir.ControlGroup), "snapshots", "*[0-9]", "state.bin"))
+			return len(paths) == 1
+		})
+		c.stop(2)
+		if err := os.Truncate(paths[0], 20); err != nil {
+			t.Fatal(err)
+		}
+		c.start(2)
+		c.wait("node 2 has the map and the key, and votes", func() bool {
+			n := c.nodes[2]
+			return n.Control() != nil && !n.Control().Recovering() && valueAt(n, "kept") == "value"
+		})
+	})
+}
+
 // TestUnsoundReplicaHasNoSay: a leader whose state is wrong isn't outvoted with the help of a replica that lacks the data itself.
 func TestUnsoundReplicaHasNoSay(t *testing.T) {
 	t.Parallel()

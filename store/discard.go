@@ -30,9 +30,7 @@ func (f *Files) DiscardIfDamaged(spared func([]raft.Server) bool) bool {
 	if !ok || err != nil || len(all) == 0 {
 		return false
 	}
-	if _, content, err := snapshots.Open(all[0].ID); err == nil {
-		_ = content.Close() // It was only read.
-	}
+	snapshots.verify(all[0].ID)
 	last, err := f.Log.LastIndex()
 	if err != nil || !snapshots.newestIsDamaged() {
 		return false

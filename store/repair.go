@@ -76,10 +76,7 @@ func (r *Replica) RepairFiles(ctx context.Context) error {
 	first, _ := log.FirstIndex()
 	if all, _ := snapshots.List(); len(all) > 0 {
 		first = max(first, all[0].Index)
-		snapshots.starting.Store(false) // Open then verifies the content.
-		if _, content, err := snapshots.Open(all[0].ID); err == nil {
-			_ = content.Close()
-		}
+		snapshots.verify(all[0].ID)
 	}
 	for i, last := first, r.raft.LastIndex(); i <= last; i++ {
 		_ = log.GetLog(i, &raft.Log{})

@@ -222,6 +222,14 @@ func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return &meta.SnapshotMeta, readSnapshot(f, meta.CRC), nil
 }
 
+// verify reads a whole snapshot, so that any damage in it is noted.
+func (s *snapshotFiles) verify(id string) {
+	s.starting.Store(false)
+	if _, content, err := s.Open(id); err == nil {
+		_ = content.Close() // It was only read.
+	}
+}
+
 // noteDamage starts a repair if an error means that a snapshot's content is damaged. It returns err.
 func (s *snapshotFiles) noteDamage(id string, err error) error {
 	if errors.Is(err, ErrSnapshotChecksum) || unreadable(err) {

@@ -152,7 +152,7 @@ func (r *Replicas) openControlLocked() error {
 	o.OnLeader = func(ctx context.Context, _ uint64) error { return r.leads(ctx, r.openedControl()) }
 	c, err := store.OpenReplica(o)
 	if err != nil {
-		return err
+		return errors.Join(err, link.Close(), files.Close())
 	}
 	r.n.control.Store(c)
 	if id := r.n.Identity(); id.Founding != nil {

@@ -269,6 +269,9 @@ func (rp *Repair) sumOf(ctx context.Context, of raft.Server, req sumRequest) (r 
 }
 
 func (rp *Repair) sumHere(req sumRequest) (r sumReply, err error) {
+	if c := rp.n.Control(); req.Group == core.ControlGroup && c != nil { // It has a status, but no digest.
+		return sumReply{Replica: c.Self(), Unsound: c.Recovering()}, nil
+	}
 	g := rp.n.Groups()[req.Group]
 	if g == nil {
 		return r, fmt.Errorf("no replica of shard %d", req.Group)

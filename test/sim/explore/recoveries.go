@@ -47,7 +47,7 @@ const (
 var recoveryKinds = []kind{
 	{name: coldStart, run: strike.restartOnSlowDisks},
 	{name: damagedOpenLog, run: func(s strike) { s.damageFile("log/*.log") }},
-	{name: damagedSnapshot, run: func(s strike) { s.damageFile("group-[1-9]*/snapshots/*/state.bin") }}, // Of a shard.
+	{name: damagedSnapshot, run: func(s strike) { s.damageFile("group-*/snapshots/*/state.bin") }},
 }
 
 // restartOnSlowDisks kills all servers, which then start with 25 to 150 ms per flush.
