@@ -157,7 +157,7 @@ func (r *Replica) deletable(upTo uint64) uint64 {
 		}
 		var kept int64 // A log without sizes is kept until the disk is short of space.
 		if f.sizes != nil {
-			kept = f.sizes.Bytes(has, upTo)
+			kept = f.sizes.Footprint(has, upTo)
 		}
 		if d := r.opt.Disk; d == nil || kept <= (d.LogRoom()+kept)/keptShare {
 			limit = min(limit, has-1) // The next request names the term of the follower's last entry.

@@ -72,6 +72,23 @@ func (l *Log) Bytes(first, last uint64) (sum int64) {
 	return l.w.indexLocked(l.group).bytes(first, last)
 }
 
+// Footprint returns the disk space that entries first to last keep in use. Segments are deleted oldest
+// first, so that includes what other groups have written between them.
+func (l *Log) Footprint(first, last uint64) int64 {
+	l.w.mu.Lock()
+	defer l.w.mu.Unlock()
+	x := l.w.indexLocked(l.group)
+	from, hasFirst := x.get(max(first, x.first))
+	to, hasLast := x.get(last)
+	var span int64
+	for _, s := range l.w.segments {
+		if hasFirst && hasLast && from.seg.first <= s.first && s.first < to.seg.first {
+			span += s.size
+		}
+	}
+	return max(span, x.bytes(first, last)) // Compaction may have moved the first entry to the end.
+}
+
 // StoreLog implements raft.LogStore.
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 

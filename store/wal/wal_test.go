@@ -761,3 +761,23 @@ func TestOpenToRead(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestFootprint checks that the entries of one group count the segments that they share with others.
+func TestFootprint(t *testing.T) {
+	w := open(t, t.TempDir())
+	defer w.Close()
+	for i := range uint64(200) {
+		for g := range uint32(8) {
+			if err := w.Group(g).StoreLog(entry(i+1, 1, 200)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	l := w.Group(0)
+	if own, all := l.Bytes(50, 150), l.Footprint(50, 150); all < 7*own || all > 12*own {
+		t.Errorf("one of eight groups has %d bytes, and a footprint of %d", own, all)
+	}
+	if own, all := l.Bytes(7, 7), l.Footprint(7, 7); all != own {
+		t.Errorf("an entry of %d bytes has a footprint of %d", own, all)
+	}
+}
