@@ -36,6 +36,11 @@ func (rp *Replication) unjoined(at *fsm.Following) bool {
 	return at.ID == "" && rp.a.upstream.empty.Load() && rp.a.Follower != nil && !rp.a.Follower.Status().Foreign
 }
 
+// Independent reports whether Decide has finished, and this server follows no other.
+func (rp *Replication) Independent() bool {
+	return rp.a.upstream.known.Load() && rp.following() == nil
+}
+
 // mayBeLostMember reports whether this is an unused server that other machines can reach.
 func (rp *Replication) mayBeLostMember() bool {
 	s := rp.a.Config.Current()

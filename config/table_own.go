@@ -27,6 +27,8 @@ var ownTable = []directive{
 			"In cluster mode, 0 means one shard per node, so that every node is the primary of one " +
 			"shard. In plain mode, 0 means one shard, and so does a number above the " +
 			"[limit](run.md#limits-on-the-number-of-shards), which the server logs as an error.\n" +
+			"A server with `replicaof` creates these shards only after `REPLICAOF NO ONE`. If it joins a " +
+			"Quorate server, it gets the shards of that server.\n" +
 			"Each shard uses some CPU even when idle. To change the number later, run `quorate " +
 			"cluster shards`."},
 	{name: "quorate-peer-port", def: "0", flags: immutable,

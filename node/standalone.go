@@ -48,7 +48,7 @@ func (n *Node) Loaded() fsm.Loaded { return n.Files.LoadedData() }
 
 // beginShards divides a new standalone server into its configured number of shards.
 func (n *Node) beginShards() {
-	if n.core.Options.InitialGroups < 2 || n.Memory.HadData() && !n.Files.BeganFromFiles() || n.core.Clustered() {
+	if n.core.Options.InitialGroups < 2 || !n.isNew() || !n.awaitIndependence() {
 		return
 	}
 	// Assume the newest feature level here. SetShards checks the actual one, and is retried below.
@@ -66,4 +66,24 @@ func (n *Node) beginShards() {
 		n.core.Log.Warn("cannot divide this server into shards yet", "reason", err)
 		n.core.Sleep(ctx, migration.RetryDelay)
 	}
+}
+
+// isNew reports whether a standalone server is at its first start, or has been waiting since then.
+func (n *Node) isNew() bool {
+	waiting := false
+	if g := n.Groups()[core.PlainGroup]; g != nil && n.Replacement.Unserved() {
+		g.View(func(m *fsm.Machine) { waiting = m.Keyspace().Len() == 0 })
+	}
+	return waiting || !n.Memory.HadData() || n.Files.BeganFromFiles()
+}
+
+// awaitIndependence waits for Options.Independent. It returns false if the node joins a cluster or stops.
+// A server with several shards is a cluster, and would no longer hold back its clients until it has joined.
+func (n *Node) awaitIndependence() bool {
+	for known := n.core.Options.Independent; known != nil && !known() && !n.core.Clustered(); {
+		if !n.core.Sleep(context.Background(), 10*time.Millisecond) {
+			return false
+		}
+	}
+	return !n.core.Clustered()
 }

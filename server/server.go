@@ -173,7 +173,7 @@ func (s *server) buildNode() error {
 	if s.listening, err = network.OpenListeners(s.start, s.secure, log); err != nil {
 		return err
 	}
-	opts.CallMissed = callMissed(cfg, s.secure)
+	opts.CallMissed, opts.Independent = callMissed(cfg, s.secure), adm.Replication().Independent
 	adm.AOF = appendOnlyKeeper(cfg, func(w io.Writer, begin func(group uint32), all func()) error {
 		file := rdbfile.Kind(cfg.Current(), adm.RDB.Notice)
 		file.AOFBase = true

@@ -18,6 +18,12 @@ import (
 // loss of its disk.
 func TestEmptyReplicaAnswersNoRead(t *testing.T) {
 	t.Parallel()
+	for _, shards := range []string{"1", "3"} {
+		t.Run(shards+" initial shards", func(t *testing.T) { emptyReplicaAnswersNoRead(t, shards) })
+	}
+}
+
+func emptyReplicaAnswersNoRead(t *testing.T, shards string) {
 	ports, err := harness.FreePorts(2, 0)
 	e2e.Must(t, err)
 	addrs := harness.Addrs(ports)
@@ -29,7 +35,7 @@ func TestEmptyReplicaAnswersNoRead(t *testing.T) {
 	primary := start(0)
 	e2e.Text(t, addrs[0], "SET", "k", "v")
 	e2e.Must(t, primary.Kill())
-	replica := start(1, "--replicaof", "127.0.0.1", strconv.Itoa(ports[0]))
+	replica := start(1, "--replicaof", "127.0.0.1", strconv.Itoa(ports[0]), "--quorate-initial-groups", shards)
 	for range 2 {
 		for _, read := range []string{"GET k", "DBSIZE", "SCAN 0", "EVAL_RO return(redis.call('GET','k')) 0"} {
 			if r, err := e2e.Ask(addrs[1], strings.Fields(read)...); !strings.HasPrefix(string(r.Raw), "-LOADING") {
@@ -46,17 +52,23 @@ func TestEmptyReplicaAnswersNoRead(t *testing.T) {
 }
 
 // TestEmptyReplicaOfRedisAnswers checks that a replica of Redis serves its empty data set, as Redis does,
-// and that it can be detached.
+// and that it can be detached. Only then does it create its initial shards.
 func TestEmptyReplicaOfRedisAnswers(t *testing.T) {
 	t.Parallel()
 	source := e2e.StartRedis(t, "--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "600")
 	ports, err := harness.FreePorts(1, 0)
 	e2e.Must(t, err)
 	e2e.StartIn(t, t.TempDir(), []string{"--port", strconv.Itoa(ports[0]), "--quorate-metrics-port", "0",
-		"--replicaof", strings.Replace(source, ":", " ", 1)})
+		"--replicaof", strings.Replace(source, ":", " ", 1), "--quorate-initial-groups", "3"})
 	addr := harness.Addrs(ports)[0]
 	e2e.AwaitText(t, addr, "GET", "k")
 	e2e.Text(t, addr, "REPLICAOF", "NO", "ONE")
+	e2e.Eventually(t, "the server has its initial shards", func() error {
+		if r, err := e2e.Ask(addr, "INFO", "quorate"); !strings.Contains(string(r.Str), "group3:") {
+			return fmt.Errorf("INFO is %q, %v", r.Raw, err)
+		}
+		return nil
+	})
 	e2e.Text(t, addr, "SET", "k", "v")
 }
 
