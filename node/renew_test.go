@@ -1,8 +1,12 @@
 package node
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -106,6 +110,40 @@ func TestDamagedMapSnapshotAtStart(t *testing.T) {
 			n := c.nodes[2]
 			return n.Control() != nil && !n.Control().Recovering() && valueAt(n, "kept") == "value"
 		})
+	})
+}
+
+// TestFollowerRepairsLastEntry damages the last entry of an idle shard. The repair needs another entry,
+// which only the leader can add.
+func TestFollowerRepairsLastEntry(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		const value = "the value of the last entry"
+		c := startClusterWith(t, 3, calm)
+		c.wait("all slots served", c.serves)
+		if _, err := c.do("SET", "last", value); err != nil {
+			t.Fatal(err)
+		}
+		i := slices.IndexFunc(c.nodes, func(n *Node) bool { return !n.Router.GroupOf([]byte("last")).Leading() })
+		c.wait("the follower has the key", func() bool { return valueAt(c.nodes[i], "last") == value })
+		paths, _ := filepath.Glob(filepath.Join(datadir.SharedLogDir(c.opts[i].Dir), "*.log"))
+		content, err := os.ReadFile(paths[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		f, err := os.OpenFile(paths[0], os.O_WRONLY, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.WriteAt([]byte("T"), int64(bytes.Index(content, []byte(value))))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := errors.Join(err, f.Close(), c.nodes[i].Router.GroupOf([]byte("last")).RepairFiles(ctx)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(paths[0]); err == nil {
+			t.Error("the damaged file is still there")
+		}
 	})
 }
 

@@ -112,11 +112,23 @@ func (r *Replica) repair(stop <-chan struct{}, damage error, step func() (done b
 	}
 }
 
-// advance makes a leader add an entry, unless one is waiting for a majority. That majority may need the
+// entryAsker is a transport through which a follower can ask its leader for an entry.
+type entryAsker interface {
+	AskForEntry(id raft.ServerID, addr raft.ServerAddress, limit time.Duration)
+}
+
+// advance makes the leader add an entry, unless one is waiting for a majority. That majority may need the
 // repair first, so it does not wait.
 func (r *Replica) advance() {
-	if r.Leading() && r.raft.CommitIndex() == r.raft.LastIndex() {
+	if r.raft.CommitIndex() != r.raft.LastIndex() {
+		return
+	}
+	if r.Leading() {
 		r.Spread()
+	} else if t, ok := r.trans.(entryAsker); ok {
+		if addr, id := r.leader(); id != "" {
+			t.AskForEntry(id, addr, r.opt.Timeout)
+		}
 	}
 }
 

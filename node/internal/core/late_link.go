@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -118,6 +119,13 @@ func (l *LateLink) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit tim
 	answer(false, errAlone)
 }
 
+// AskForEntry asks the leader through the bound link to add an entry.
+func (l *LateLink) AskForEntry(id raft.ServerID, addr raft.ServerAddress, limit time.Duration) {
+	if to := l.to.Load(); to != nil {
+		to.AskForEntry(id, addr, limit)
+	}
+}
+
 // StaysBehind asks a peer through the bound link whether it can lead soon.
 func (l *LateLink) StaysBehind(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, index uint64) bool {
 	to := l.to.Load()
@@ -203,17 +211,8 @@ func (l *LateLink) Close() error {
 }
 
 // CampaignIfSoleVoter starts an election immediately if the replica is the only voter.
-func CampaignIfSoleVoter(t interface{ Stand() }, members []raft.Server, self string) {
-	sole := false
-	for _, s := range members {
-		if s.Suffrage == raft.Voter {
-			if string(s.ID) != self {
-				return
-			}
-			sole = true
-		}
-	}
-	if sole {
+func CampaignIfSoleVoter(t interface{ Stand() }, r *store.Replica) {
+	if !r.Recovering() && slices.Equal(VoterIDs(r.Members()), []string{r.Self()}) {
 		t.Stand()
 	}
 }

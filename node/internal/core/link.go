@@ -82,6 +82,11 @@ func (l *link) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit time.Du
 	})
 }
 
+// AskForEntry asks the leader to add an entry, and does not wait (see store/repair.go).
+func (l *link) AskForEntry(id raft.ServerID, addr raft.ServerAddress, limit time.Duration) {
+	l.mux.Go(slots.NodeOf(string(id)), string(addr), SvcAdvance, binary.BigEndian.AppendUint32(nil, l.group), limit, func([]byte, error) {})
+}
+
 // StaysBehind asks a replica whether it can lead soon (see store/leadership_transfer.go).
 func (l *link) StaysBehind(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, index uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, caughtUpTimeout+l.mux.Distance())

@@ -37,6 +37,7 @@ func NewHealth(n *core.Core, leaders *core.Leaders, replicas *core.Replicas) Hea
 func (h *Health) RegisterServices() {
 	h.n.Mux.Handle(core.SvcReaches, h.serveReaches)
 	h.n.Mux.Handle(core.SvcCaughtUp, h.serveCaughtUp)
+	h.n.Mux.Handle(core.SvcAdvance, h.serveAdvance)
 	h.n.Mux.HandleInline(core.SvcLeading, h.serveLeading)
 	h.n.Mux.HandleInline(core.SvcWriteTime, h.serveWriteTime)
 }
@@ -154,6 +155,16 @@ func (h *Health) serveLeading(_ string, req, dst []byte) []byte {
 		}
 	}
 	return append(dst, 0)
+}
+
+// serveAdvance implements core.SvcAdvance.
+func (h *Health) serveAdvance(_ context.Context, _ string, req []byte) ([]byte, error) {
+	if len(req) == 4 {
+		if r := h.n.Replica(binary.BigEndian.Uint32(req)); r != nil && r.Leading() {
+			r.Spread()
+		}
+	}
+	return nil, nil
 }
 
 // serveCaughtUp implements core.SvcCaughtUp.
