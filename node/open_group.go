@@ -101,7 +101,7 @@ func (n *Node) openGroupOnce(group uint32, life int, members []raft.Server) erro
 			"either that file is damaged, or the log and snapshot are missing from %s. "+
 			"Restore the files, or wipe the whole data directory to start as a new node", n.ID(), datadir.IdentityPath(n.core.Options.Dir), n.core.Options.Dir)
 	}
-	core.CampaignIfSoleVoter(t, g.Members(), g.Self())
+	core.CampaignIfSoleVoter(t, g.Replica)
 	if g.LossNoted() {
 		n.core.Spawn(func() { n.Captures.ReportLoss(g) }) // Exits at the latest when g is closed.
 	}

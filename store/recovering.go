@@ -40,10 +40,12 @@ var errRecovering = errors.New("this replica's log was damaged: it does not vote
 
 // SetRecovering has the replica in dir, which isn't open, recover from its next start on, or with an
 // empty reason no longer.
-func SetRecovering(dir, reason string) error { return setStable(dir, keyRecovering, reason) }
+func SetRecovering(dir, reason string) error {
+	return changeStopped(dir, func(f *Files) error { return f.Stable.Set([]byte(keyRecovering), []byte(reason)) })
+}
 
-// setStable changes the stable store of a replica that is not open.
-func setStable(dir, key, value string) error {
+// changeStopped changes the files of a replica that is not open.
+func changeStopped(dir string, change func(*Files) error) error {
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); err != nil { // it would be made
 		return fmt.Errorf("open the vote: %w", err)
 	}
@@ -51,7 +53,7 @@ func setStable(dir, key, value string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Stable.Set([]byte(key), []byte(value)), f.Close())
+	return errors.Join(change(f), f.Close())
 }
 
 // Voters returns who votes in the group of a replica that isn't open, as far as its files say; none: they
@@ -72,12 +74,7 @@ func Voters(dir string, log *wal.Log) (ids []string, err error) {
 			return nil, err
 		}
 	}
-	for _, s := range members.Servers {
-		if s.Suffrage == raft.Voter {
-			ids = append(ids, string(s.ID))
-		}
-	}
-	return ids, err
+	return voterIDs(members), err
 }
 
 // lastConfiguration returns the last configuration in a range of entries, or c if they have none.

@@ -593,7 +593,7 @@ func (f gatedFSM) Snapshot() (raft.FSMSnapshot, error) {
 }
 
 // StoreConfiguration implements raft.ConfigurationStore.
-func (f gatedFSM) StoreConfiguration(_ uint64, c raft.Configuration) { f.r.commits.set(c) }
+func (f gatedFSM) StoreConfiguration(index uint64, c raft.Configuration) { f.r.noteMembers(index, c) }
 
 // Restore implements raft.FSM. The configuration of a snapshot takes the place of those from before it.
 func (f gatedFSM) Restore(snapshot io.ReadCloser) error {
@@ -601,7 +601,7 @@ func (f gatedFSM) Restore(snapshot io.ReadCloser) error {
 		return err
 	}
 	if all, err := f.r.files.Snapshots.List(); err == nil && len(all) > 0 {
-		f.r.commits.set(all[0].Configuration)
+		f.r.noteMembers(all[0].ConfigurationIndex, all[0].Configuration)
 	}
 	return nil
 }

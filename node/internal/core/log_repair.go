@@ -93,6 +93,9 @@ func RepairLog(dir string, vote bool, out io.Writer) error {
 		fmt.Fprintf(out, "The damaged data is kept as %s.\n", name)
 	}
 	if vote {
+		if err := r.checkVote(); err != nil {
+			return errors.Join(err, datadir.KeepOwner(dir))
+		}
 		for _, g := range r.groups() {
 			if err := errors.Join(store.NoteLoss(datadir.GroupDir(dir, g)), store.SetRecovering(datadir.GroupDir(dir, g), "")); err != nil {
 				return fmt.Errorf("group %d: %w", g, err)
@@ -121,6 +124,35 @@ func (r *logRepair) run() (kept []string, err error) {
 	return wal.Repair(datadir.SharedLogDir(r.dir), r.prepare)
 }
 
+// isSole reports whether this node is the only one of a group's voters.
+func (r *logRepair) isSole(voters []string) bool {
+	return r.id.Mode != "cluster" && r.id.Cluster == "" || len(voters) == 1 && slots.NodeOf(voters[0]) == r.id.Node
+}
+
+// checkVote returns an error if a replica could elect itself only because it has forgotten its peers.
+func (r *logRepair) checkVote() error {
+	if r.id.Log != datadir.LogShared {
+		return nil
+	}
+	w, err := wal.OpenToRead(datadir.SharedLogDir(r.dir))
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	for _, g := range r.groups() {
+		voters, _ := store.Voters(datadir.GroupDir(r.dir, g), w.Group(g)) // LostVoters reports the errors that matter.
+		lost, err := store.LostVoters(datadir.GroupDir(r.dir, g), w.Group(g))
+		if err != nil {
+			return fmt.Errorf("group %d: %w", g, err)
+		}
+		if lost != nil && r.isSole(voters) && !r.isSole(lost) {
+			return fmt.Errorf("the log of group %d ends before the other voters joined, so this node would overwrite their data: "+
+				"use --vote on another node", g)
+		}
+	}
+	return nil
+}
+
 // prepare checks the log as it will be after the repair, and marks replicas that have peers as
 // recovering.
 func (r *logRepair) prepare(w *wal.WAL) error {
@@ -129,7 +161,12 @@ func (r *logRepair) prepare(w *wal.WAL) error {
 	for _, g := range r.groups() {
 		l := w.Group(g)
 		voters, err := store.Voters(datadir.GroupDir(r.dir, g), l)
-		alone := r.id.Mode != "cluster" && r.id.Cluster == "" || len(voters) == 1 && slots.NodeOf(voters[0]) == r.id.Node
+		alone := r.isSole(voters)
+		if lost, failed := store.LostVoters(datadir.GroupDir(r.dir, g), l); failed != nil {
+			err = failed
+		} else if lost != nil {
+			alone = r.isSole(lost)
+		}
 		// A recovering replica drops a log that has a gap.
 		if _, gap := errors.AsType[*store.GapError](err); err != nil && (!gap || alone || r.vote) {
 			return fmt.Errorf("%s; the replica of shard %d cannot start without the entries after the damage: %w", r.reason, g, err)
@@ -144,7 +181,7 @@ func (r *logRepair) prepare(w *wal.WAL) error {
 				`restore a backup, or continue without them by running "quorate log repair --dir %s"`, r.reason, r.dir)
 		case alone && len(voters) == 0:
 			return fmt.Errorf("nothing would be left of shard %d: restore a backup, or wipe the data directory to start empty", g)
-		case !alone && !r.vote:
+		case !alone:
 			ask = append(ask, g)
 		default:
 			if err := store.NoteLoss(datadir.GroupDir(r.dir, g)); err != nil {

@@ -162,7 +162,7 @@ func (r *Replicas) openControlLocked() error {
 			err = c.Bootstrap(members)
 		}
 	}
-	CampaignIfSoleVoter(link, c.Members(), r.n.ID())
+	CampaignIfSoleVoter(link, c)
 	return err
 }
 

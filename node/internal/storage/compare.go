@@ -63,6 +63,8 @@ type sumReply struct {
 	Applied uint64    `json:"applied"` // Zero if the state machine is unusable.
 	Sum     store.Sum `json:"sum"`
 
+	Members []raft.Server `json:"members,omitempty"` // Its latest configuration.
+
 	Unsound bool     `json:"unsound,omitempty"` // It has lost data or is about to discard it.
 	Refused *refusal `json:"refused,omitempty"` // The entry at which it has stopped.
 	// The proposers (store.Group.Origin) that it and a majority have found to be diverged.
@@ -270,7 +272,7 @@ func (rp *Repair) sumOf(ctx context.Context, of raft.Server, req sumRequest) (r 
 
 func (rp *Repair) sumHere(req sumRequest) (r sumReply, err error) {
 	if c := rp.n.Control(); req.Group == core.ControlGroup && c != nil { // It has a status, but no digest.
-		return sumReply{Replica: c.Self(), Unsound: c.Recovering()}, nil
+		return sumReply{Replica: c.Self(), Applied: c.Status().Applied, Unsound: c.Recovering(), Members: c.Members()}, nil
 	}
 	g := rp.n.Groups()[req.Group]
 	if g == nil {
@@ -283,6 +285,7 @@ func (rp *Repair) sumHere(req sumRequest) (r sumReply, err error) {
 		return r, err
 	}
 	r = sumReply{Replica: g.Self(), Release: rp.n.Options.Release, Applied: g.Comparison.AppliedHere(), Sum: g.Comparison.Sum(), Unsound: rp.unsound(g)}
+	r.Members = g.Members()
 	if refused, stopped := rp.refusals.Load(req.Group); stopped {
 		r.Refused = refused.(*refusal)
 	}

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
 
@@ -91,17 +93,44 @@ const peersWithin = 30 * time.Second
 // replica is not open, so no other replica counts on it meanwhile.
 func (rp *Repair) DiscardIfDamaged(group uint32, self string, files *store.Files) bool {
 	return !rp.n.Stopping() && files.DiscardIfDamaged(func(members []raft.Server) bool {
-		voters := core.VoterIDs(members)
-		if slices.Contains(voters, self) && len(voters) < 3 {
+		current := func() []raft.Server { return rp.currentMembers(group, members) }
+		if voters := core.VoterIDs(current()); slices.Contains(voters, self) && len(voters) < 3 {
 			return false // The others are no majority.
 		}
 		rp.n.Log.Error("a replica's snapshot is damaged: rebuilding it as soon as a majority of the other "+
 			"replicas is healthy; check the disk", "group", group)
-		for limit := time.Now().Add(peersWithin); !rp.soundWithout(group, self, members); {
+		for limit := time.Now().Add(peersWithin); !rp.soundWithout(group, self, current()); {
 			if rp.n.Sleep(context.Background(), renewAgain); rp.n.Stopping() || time.Now().After(limit) {
 				return false
 			}
 		}
 		return true
 	})
+}
+
+// currentMembers returns a group's members according to the healthy replica that has applied the most.
+// The members in this node's own files may be outdated, and are the result only if no replica answers.
+func (rp *Repair) currentMembers(group uint32, own []raft.Server) []raft.Server {
+	ctx, cancel := context.WithTimeout(context.Background(), comparePoll)
+	defer cancel()
+	ask := slices.Clone(own)
+	for id := range rp.n.Map().Nodes {
+		if !slices.ContainsFunc(own, func(s raft.Server) bool { return slots.NodeOf(string(s.ID)) == id }) {
+			ask = append(ask, raft.Server{ID: raft.ServerID(id)})
+		}
+	}
+	replies := make([]sumReply, len(ask))
+	var all sync.WaitGroup
+	for i, s := range ask {
+		// The node may have a replica with another ID. sumOf then returns the reply with its error.
+		all.Go(func() { replies[i], _ = rp.sumOf(ctx, s, sumRequest{Group: group}) })
+	}
+	all.Wait()
+	best := sumReply{Members: own}
+	for _, r := range replies {
+		if !r.Unsound && len(r.Members) > 0 && r.Applied >= best.Applied {
+			best = r
+		}
+	}
+	return best.Members
 }

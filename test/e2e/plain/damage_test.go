@@ -103,3 +103,55 @@ func TestPromotionRepairsFiles(t *testing.T) {
 		})
 	}
 }
+
+// TestFounderLosesMembership damages an entry from the time when the first node was the only voter. What is
+// left of its log does not name the other nodes.
+func TestFounderLosesMembership(t *testing.T) {
+	t.Parallel()
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 3})
+	e2e.Text(t, c.Addr(0), "SET", "balance", balance)
+	e2e.ReplicaOf(t, c.Addr(1), c.Addr(0))
+	e2e.ReplicaOf(t, c.Addr(2), c.Addr(0))
+	awaitVoters(t, 3, c.Addrs()...)
+	e2e.Must(t, c.Terminate(0))
+	damageBalance(t, c.Node(0), "log/*.log")
+	e2e.AwaitText(t, c.Addr(1), "SET", "later", "write")
+
+	bin, err := harness.Binary()
+	e2e.Must(t, err)
+	out, err := e2e.RunTool("", bin, "log", "repair", "--dir", c.Node(0).Dir(), "--vote")
+	if err == nil || !strings.Contains(fmt.Sprint(out, err), "use --vote on another node") {
+		t.Errorf("the node may elect itself: %v\n%s", err, out)
+	}
+	e2e.Must(t, c.Restart(0))
+	awaitVoters(t, 3, c.Addrs()...)
+	for _, addr := range c.Addrs() {
+		if got := e2e.AwaitText(t, addr, "GET", "balance") + e2e.Text(t, addr, "GET", "later"); got != balance+"write" {
+			t.Errorf("%s has %q", addr, got)
+		}
+	}
+}
+
+// TestRebuildWithOutdatedMembers damages the snapshot of a node whose files name a replaced peer.
+func TestRebuildWithOutdatedMembers(t *testing.T) {
+	t.Parallel()
+	simulation.Run(t, func(t *testing.T) {
+		const snapshot = "group-1/snapshots/*[0-9]/state.bin"
+		c := startShards(t, 3, 1)
+		e2e.Text(t, c.Addr(2), "SET", "balance", balance)
+		e2e.Text(t, c.Addr(2), "GET", "balance")
+		e2e.Text(t, c.Addr(2), "BGREWRITEAOF")
+		damageBalance(t, c.Node(2), snapshot)
+		e2e.Must(t, errors.Join(c.Kill(1), c.Wipe(1), c.Restart(1), c.WaitReady(t.Context())))
+		awaitVoters(t, 3, c.Addrs()...)
+		e2e.Must(t, c.Kill(2))
+		damageBalance(t, c.Node(2), "log/*.log")
+		e2e.Must(t, errors.Join(c.Restart(2), c.WaitReady(t.Context())))
+		if got := e2e.AwaitText(t, c.Addr(2), "GET", "balance"); got != balance {
+			t.Errorf("the balance is %q", got)
+		}
+		if !strings.Contains(c.Node(2).LogTail(1000), "a replica's snapshot is damaged") {
+			t.Error("the node has not found the damage")
+		}
+	})
+}
