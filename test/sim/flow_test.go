@@ -1,10 +1,13 @@
 package sim
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/node"
 )
 
 // farTrip is the round trip to a replica that the majority does not need.
@@ -94,6 +97,14 @@ func TestStatusNamesSlowLink(t *testing.T) {
 				if i > 60 && strings.Contains(reason, "too slow for the writes") != (size == rate/2) {
 					t.Fatalf("at %d bytes per second, the status is %q", 4*size, reason)
 				}
+				if _, shard, _ := strings.Cut(reason, "group 1:"); strings.Contains(shard, "not responding") {
+					t.Fatalf("a slow replica counts as failed: %q", reason)
+				}
+			}
+		}
+		for _, g := range s.nodeAt(s.leader).Status.State(t.Context()).Groups {
+			if g.ID == 1 && slices.ContainsFunc(g.Members, func(m node.MemberState) bool { return !m.Up }) {
+				t.Errorf("a slow replica counts as down: %+v", g.Members)
 			}
 		}
 		s.wait("the cluster is complete", time.Minute, s.complete)

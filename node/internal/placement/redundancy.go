@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -239,7 +240,7 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 		// Bounded by the request timeouts and awaited below.
 		wg.Go(func() {
 			members := r.Members()
-			lacking := cmp.Or(tooSlow(m, r), lacks(m, members, r.LastStatuses(), nodes, voters, term, before))
+			lacking := cmp.Or(tooSlow(m, r), lacks(m, members, knownStatuses(r), nodes, voters, term, before))
 			g := groupReport{Group: id, Term: term, Lacks: lacking,
 				Moving: nextMemberStep(members, membersOf(m, nodes), voters).do != nothing}
 			wanted := idSet(nodes)
@@ -265,6 +266,19 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 	// Keep reports comparable.
 	slices.SortFunc(report.Groups, func(a, b groupReport) int { return cmp.Compare(a.Group, b.Group) })
 	return report
+}
+
+// knownStatuses returns the members' last answers. A member whose answer is delayed by a saturated link
+// gets an empty status, and so counts as behind instead of down.
+func knownStatuses(r *store.Replica) map[string]store.Status {
+	all, advancing := map[string]store.Status{}, r.AdvancingFollowers()
+	for _, s := range r.Members() {
+		if _, ok := advancing[slots.NodeOf(string(s.ID))]; ok {
+			all[string(s.ID)] = store.Status{}
+		}
+	}
+	maps.Copy(all, r.LastStatuses())
+	return all
 }
 
 // tooSlow describes a follower that will not catch up at the current rate of writes, or returns "".

@@ -484,12 +484,14 @@ func (st *Status) ledGroups() []groupStats {
 func memberStates(r *store.Replica) []MemberState {
 	// Entries that are still in flight do not count, or distant replicas would always seem behind.
 	last := r.Status().Applied
-	answers := r.Statuses()
+	answers, advancing := r.Statuses(), r.AdvancingFollowers()
 	members := []MemberState{}
 	for _, s := range r.Members() {
 		ms := MemberState{Node: slots.NodeOf(string(s.ID)), Voter: s.Suffrage == raft.Voter}
 		if st, ok := answers[string(s.ID)]; ok {
 			ms.Up, ms.Behind = true, last-min(last, st.Applied)
+		} else if stored, ok := advancing[ms.Node]; ok {
+			ms.Up, ms.Behind = true, last-min(last, stored)
 		}
 		members = append(members, ms)
 	}
