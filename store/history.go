@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/descriptors"
 )
 
 // History gives the log archive (package archive/keep) read access to a running shard's log and
@@ -87,7 +86,7 @@ type Saved struct {
 
 	id   string
 	g    *Group
-	open func() (io.ReadCloser, error)
+	open func() (*snapshotReader, error)
 }
 
 // Newest returns the newest snapshot, or nil if there is none.
@@ -105,13 +104,7 @@ func (h History) Newest() (*Saved, error) {
 	if _, err := fmt.Sscanf(meta.ID, "%d-%d-%d", new(uint64), new(uint64), &ms); err == nil {
 		s.Made = time.UnixMilli(ms)
 	}
-	s.open = func() (io.ReadCloser, error) {
-		f, err := descriptors.Open(filepath.Join(files.dir, meta.ID, snapshotContent))
-		if err != nil {
-			return nil, err
-		}
-		return readSnapshot(f, meta.CRC), nil
-	}
+	s.open = func() (*snapshotReader, error) { return files.content(meta) }
 	return s, nil
 }
 

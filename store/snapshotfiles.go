@@ -207,19 +207,30 @@ func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	f, err := descriptors.Open(filepath.Join(s.dir, id, snapshotContent))
+	r, err := s.content(meta)
 	if err != nil {
-		return nil, nil, s.noteDamage(id, err)
+		return nil, nil, err
 	}
 	if !s.starting.Swap(false) {
-		if _, err := io.Copy(io.Discard, readSnapshot(f, meta.CRC)); err != nil {
-			return nil, nil, errors.Join(s.noteDamage(id, err), f.Close())
+		if _, err := io.Copy(io.Discard, r); err != nil {
+			return nil, nil, errors.Join(err, r.Close())
 		}
-		if _, err := f.Seek(0, io.SeekStart); err != nil {
-			return nil, nil, errors.Join(err, f.Close())
+		if err := r.rewind(); err != nil {
+			return nil, nil, errors.Join(err, r.Close())
 		}
 	}
-	return &meta.SnapshotMeta, readSnapshot(f, meta.CRC), nil
+	return &meta.SnapshotMeta, r, nil
+}
+
+// content opens a snapshot for a running replica. Any damage that its reader finds starts a repair.
+func (s *snapshotFiles) content(meta *snapshotMeta) (*snapshotReader, error) {
+	f, err := descriptors.Open(filepath.Join(s.dir, meta.ID, snapshotContent))
+	if err != nil {
+		return nil, s.noteDamage(meta.ID, err)
+	}
+	r := readSnapshot(f, meta.CRC)
+	r.failed = func(err error) error { return s.noteDamage(meta.ID, err) }
+	return r, nil
 }
 
 // verify reads a whole snapshot, so that any damage in it is noted.
@@ -250,10 +261,18 @@ type snapshotReader struct {
 	rest []byte // of buf, not yet taken
 	crc  uint64
 	want []byte
+
+	failed func(error) error // It may be nil.
 }
 
 func readSnapshot(f *os.File, want []byte) *snapshotReader {
 	return &snapshotReader{f: f, buf: make([]byte, 256<<10), crc: ^uint64(0), want: want}
+}
+
+func (r *snapshotReader) rewind() error {
+	r.rest, r.crc = nil, ^uint64(0)
+	_, err := r.f.Seek(0, io.SeekStart)
+	return err
 }
 
 // Read implements io.Reader.
@@ -265,6 +284,9 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 		if n == 0 {
 			if err == io.EOF && !r.right() {
 				err = ErrSnapshotChecksum
+			}
+			if r.failed != nil {
+				err = r.failed(err)
 			}
 			return 0, err
 		}
