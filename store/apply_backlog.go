@@ -24,6 +24,10 @@ import (
 // backlogBytes is roughly how much content may wait in the queue.
 const backlogBytes = 1 << 20
 
+// heldBacklogs multiplies backlogBytes for entries that are still in memory, unless memory is limited.
+// Reading them from the disk again would slow down a replica that is already behind.
+const heldBacklogs = 8
+
 // omitted is the Extensions of an entry that waits without its content.
 const omitted = "content omitted"
 
@@ -33,8 +37,11 @@ type backlogLog struct{ endTrackingLog }
 // GetLog implements raft.LogStore. For a follower, the library needs to know only whether an entry
 // exists, because the flow reads it (flow.go).
 func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
+	ahead := int64(index - min(index, b.r.begin.applied.Load()+1))
 	if held := b.r.logs.inMemory(index, l); held && !headroom.Limited() {
-		return nil // Reading it from the disk again would slow down a replica that is already behind.
+		if ahead*int64(len(l.Data)) <= heldBacklogs*knob.ApplyBacklog.Of64(backlogBytes) || !raftaccess.ReadsForApply() {
+			return nil
+		}
 	} else if !held && raftaccess.ReadsForFollower() {
 		first, err := b.r.files.Log.FirstIndex()
 		if *l = (raft.Log{Index: index}); err == nil && (first == 0 || index < first) {
@@ -45,7 +52,6 @@ func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
 	// Only shards omit content. A witness (a voter without data in memory) compacts its log itself,
 	// so an entry could be gone before its turn.
 	_, shard := b.r.opt.FSM.(groupFSM)
-	ahead := int64(index - min(index, b.r.begin.applied.Load()+1))
 	var err error
 	if shard && ahead > 0 && raftaccess.ReadsForApply() {
 		err = b.readUpTo(knob.ApplyBacklog.Of64(backlogBytes)/ahead, index, l)
