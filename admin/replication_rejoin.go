@@ -55,17 +55,18 @@ func (rp *Replication) Decide(ctx context.Context, until time.Time) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	if rp.following() != nil {
-		rp.a.upstream.empty.Store(!rp.a.Node.Router.Clustered() && rp.empty())
+		rp.a.upstream.empty.Store(!rp.a.Node.Router.Clustered() && (rp.empty() || rp.a.Node.Replacement.Unserved()))
 	} else if err := rp.a.Node.Replacement.NoteServed(); err != nil {
 		rp.a.Warn("this server will still count as new at its next start", "error", err)
 	}
 }
 
 // unused reports whether the server is new and no client has ever written to it. Being empty is not
-// enough, because a cache that is in use may be empty too.
+// enough, because a cache that is in use may be empty too. It is not necessary either: a member whose
+// data directory was deleted loads the outdated dump.rdb that it has left beside that directory.
 func (rp *Replication) unused() bool {
 	g := rp.a.Node.Router.Local(0)
-	if g == nil || !rp.a.Node.Replacement.Unserved() || !rp.empty() {
+	if g == nil || !rp.a.Node.Replacement.Unserved() || !rp.empty() && !rp.a.Node.Loaded().FromNode {
 		return false
 	}
 	_, changes := g.Startup.Changes()

@@ -86,3 +86,44 @@ func TestPairOnMachines(t *testing.T) {
 		return errors.Join(err, e2e.ErrorOf(m.Ask(1, "SET", "after", "1")))
 	})
 }
+
+// TestWipedPrimaryWithDump deletes the data directory of the first primary, whose configuration names no
+// other node. Its dump.rdb remains, and is outdated.
+func TestWipedPrimaryWithDump(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewNetwork(t, 3)
+	binary, err := harness.Binary()
+	e2e.Must(t, err)
+	start := func(i int, dir string, args ...string) *harness.Process {
+		p := m.Process(i, filepath.Join(dir, "node"), binary, append([]string{"--port", "6379", "--dir", dir,
+			"--requirepass", e2e.NetworkPassword, "--masterauth", e2e.NetworkPassword}, args...)...)
+		e2e.Must(t, p.Start())
+		return p
+	}
+	dir := t.TempDir()
+	primary := start(0, dir)
+	e2e.Eventually(t, "the primary serves", func() error { return e2e.ErrorOf(m.Ask(0, "SET", "k", "old")) })
+	start(1, t.TempDir(), "--replicaof", m.Hosts[0], "6379")
+	start(2, t.TempDir(), "--replicaof", m.Hosts[0], "6379")
+	e2e.Eventually(t, "three vote", func() error {
+		if r, err := m.Ask(0, "INFO", "quorate"); !strings.Contains(string(r.Str), "voters:3") || !strings.Contains(string(r.Str), "cluster_complete:yes") {
+			return fmt.Errorf("%s, %v", r.Str, err)
+		}
+		return nil
+	})
+	e2e.Must(t, errors.Join(e2e.ErrorOf(m.Ask(0, "SAVE")), primary.Kill(), os.RemoveAll(filepath.Join(dir, "quorate-data"))))
+	e2e.Eventually(t, "another node takes a write", func() error {
+		if e2e.ErrorOf(m.Ask(1, "SET", "k", "new")) == nil {
+			return nil
+		}
+		return e2e.ErrorOf(m.Ask(2, "SET", "k", "new"))
+	})
+	e2e.Must(t, primary.Start())
+	e2e.Eventually(t, "the node answers", func() error {
+		r, err := m.Ask(0, "GET", "k")
+		if err = e2e.ErrorOf(r, err); err == nil && string(r.Str) != "new" {
+			t.Fatalf("its first answer is %q", r.Raw)
+		}
+		return err
+	})
+}
