@@ -177,7 +177,7 @@ func functionStatsAside(c *AsideCall) {
 			c.Bulk(arg)
 		}
 		c.BulkString("duration_ms")
-		c.Int(max(c.Now-s.Since, 0))
+		c.Int(local.NowMilli() - s.Since)
 	}
 	c.BulkString("engines")
 	c.Map(1)

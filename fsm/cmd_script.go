@@ -294,7 +294,7 @@ func (c *frame) enter(s *local.Script) (leave func()) {
 	if c.Discard && s.Logged || c.m.receipt != nil {
 		return func() {} // of another replica, or of another time
 	}
-	s.Shard, s.Since = c.m.Stats, c.Time
+	s.Shard = c.m.Stats
 	s.Entered = c.m.running.Begin(s)
 	return func() {
 		if s.Entered {

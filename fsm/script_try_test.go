@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/resp"
@@ -203,11 +204,14 @@ func TestKill(t *testing.T) {
 			default:
 			}
 		}
-		if got := running.Busy(p.now+10, 10); got != test.busy {
+		if got := running.Busy(running.Oldest().Since+10, 10); got != test.busy {
 			t.Errorf("%q: others get %q", test.op, got)
 		}
-		if got := running.Busy(p.now+9, 10); got != "" {
+		if got := running.Busy(running.Oldest().Since+9, 10); got != "" {
 			t.Errorf("%q: others get %q too early", test.op, got)
+		}
+		if got := running.Busy(local.NowMilli(), time.Hour.Milliseconds()); got != "" {
+			t.Errorf("%q: the shard's time counts as its start: %q", test.op, got)
 		}
 		if got := running.Kill(!test.function); got != test.busy {
 			t.Errorf("%q: the wrong KILL says %q", test.op, got)

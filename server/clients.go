@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/rules"
@@ -144,7 +145,7 @@ func busyWith(running *fsm.Running, cfg *config.Config) func() string {
 		if !running.Any() {
 			return ""
 		}
-		return running.Busy(time.Now().UnixMilli(), max(cfg.Current().LuaTimeLimit, 1))
+		return running.Busy(monotonic.Now()/1e6, max(cfg.Current().LuaTimeLimit, 1))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -83,13 +84,17 @@ type Script struct {
 	Logged   bool     // It runs from the log, so aborting it would make replicas diverge.
 	Name     string   // The function's name.
 	Command  [][]byte // The command that started it.
-	Since    int64    // The start time in Unix milliseconds.
+	Since    int64    // When Running.Begin was called: a reading of package monotonic, in milliseconds.
 	Entered  bool     // Running.Begin has registered it.
 }
+
+// NowMilli returns the time in the unit of Script.Since. That is the Unix time, until the system's clock is set.
+func NowMilli() int64 { return monotonic.Now() / 1e6 }
 
 // Begin registers a script until End is called. It returns false if all slots are in use, in which
 // case the script cannot be killed.
 func (r *Running) Begin(s *Script) bool {
+	s.Since = NowMilli()
 	for i := range r.slots {
 		if r.slots[i].Load() == nil && r.slots[i].CompareAndSwap(nil, s) {
 			r.n.Add(1)
@@ -128,7 +133,7 @@ func (r *Running) oldestOf(match func(*Script) bool) (first *Script) {
 }
 
 // Busy returns the BUSY error if a script has been running for at least limit milliseconds at the
-// time now (Unix ms). Otherwise it returns "".
+// time now (see NowMilli). Otherwise it returns "".
 func (r *Running) Busy(now, limit int64) string {
 	s := r.Oldest()
 	switch {
