@@ -79,7 +79,7 @@ type flow struct {
 	stored   atomic.Uint64 // The last entry that the follower is known to have.
 	advanced atomic.Int64  // When that last grew, in monotonic ns.
 	snapshot atomic.Uint64 // The last entry of the snapshot that it is receiving, or 0.
-	lag      progress
+	lag      flowLag
 
 	committed atomic.Uint64 // The highest commit index that the follower has accepted.
 	wanted    atomic.Uint64 // A commit index that it should get even if there are no new entries.

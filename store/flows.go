@@ -101,7 +101,7 @@ func (f *flow) noteStored(index uint64) {
 
 // measureLag returns how long the follower takes to store an entry. It must be called regularly.
 func (f *flow) measureLag() time.Duration {
-	return f.lag.measure(f.leader.lastIndex(), func(index uint64) bool { return f.stored.Load() >= index })
+	return f.lag.measure(f.leader.lastIndex(), f.stored.Load())
 }
 
 // FollowerLags returns how long each other member takes to store this leader's entries, by node ID.

@@ -30,7 +30,6 @@ type progress struct {
 	since    time.Time     // When it was first seen to be due. Zero once it is applied.
 	age      time.Duration // Its age when it was last seen unapplied.
 	previous time.Duration // The final age of the sample before it.
-	growing  bool          // A sample has taken longer than the one before it, and none since has been faster.
 }
 
 // expect records that an entry is committed.
@@ -48,25 +47,13 @@ func (p *progress) measure(due uint64, applied func(index uint64) bool) time.Dur
 	switch timing := !p.since.IsZero(); {
 	case !timing && due == p.sample:
 	case applied(due):
-		p.sample, p.since, p.age, p.previous, p.growing = due, time.Time{}, 0, 0, false
+		p.sample, p.since, p.age, p.previous = due, time.Time{}, 0, 0
 	case !timing || applied(p.sample):
-		p.growing = p.growing && p.age > p.previous
 		p.sample, p.since, p.age, p.previous = due, time.Now(), 0, p.age
 	default:
 		p.sample, p.age = min(p.sample, due), time.Since(p.since)
-		p.growing = p.growing || p.age > p.previous && p.previous >= notableLag
 	}
 	return max(p.age, p.previous)
-}
-
-// notableLag is the lag from which further growth is more than a burst of writes.
-const notableLag = 2 * time.Second
-
-// grows reports whether the replica keeps falling further behind.
-func (p *progress) grows() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.growing
 }
 
 // Lag returns how long this replica takes to apply the entries that are due, or 0 if there are none.
