@@ -112,6 +112,30 @@ func TestWitnessFiles(t *testing.T) {
 	})
 }
 
+// TestRebuildBesideWitness checks that a witness counts toward the majority that a rebuild waits for.
+func TestRebuildBesideWitness(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		c := startWitnessed(t, 0)
+		c.wait("a write", func() bool { r, err := plain(c.nodes[0], "SET", "k", "v"); return err == nil && r == "+OK\r\n" })
+		hasKey := func() bool { r, err := plain(c.nodes[1], "GET", "k"); return err == nil && r == "$1\r\nv\r\n" }
+		c.wait("node 1 has the key", hasKey)
+		if err := c.nodes[1].Groups()[core.PlainGroup].Snapshots.Save(); err != nil {
+			t.Fatal(err)
+		}
+		c.stop(1)
+		paths, _ := filepath.Glob(filepath.Join(c.opts[1].Dir, "group-1", "snapshots", "*", "state.bin"))
+		if len(paths) != 1 || os.Truncate(paths[0], 20) != nil {
+			t.Fatalf("cannot damage the snapshots %q", paths)
+		}
+		c.start(1)
+		c.wait("node 1 has the key again, and votes", func() bool {
+			g := c.nodes[1].Groups()[core.PlainGroup]
+			return g != nil && !g.Recovering() && hasKey()
+		})
+	})
+}
+
 // TestWitnessAmongMembers has what concerns all members work with a witness among them.
 func TestWitnessAmongMembers(t *testing.T) {
 	t.Parallel()

@@ -55,6 +55,9 @@ type sumRequest struct {
 	Group uint32 `json:"group"`
 	Seed  uint64 `json:"seed"` // Zero requests only the replica's status.
 	Begin bool   `json:"begin"`
+
+	// AnyReplica makes a witness or a replica of the control group answer too. They have no digest.
+	AnyReplica bool `json:"any-replica,omitempty"`
 }
 
 type sumReply struct {
@@ -271,10 +274,10 @@ func (rp *Repair) sumOf(ctx context.Context, of raft.Server, req sumRequest) (r 
 }
 
 func (rp *Repair) sumHere(req sumRequest) (r sumReply, err error) {
-	if c := rp.n.Control(); req.Group == core.ControlGroup && c != nil { // It has a status, but no digest.
+	g := rp.n.Groups()[req.Group]
+	if c := rp.n.Replica(req.Group); g == nil && c != nil && req.AnyReplica {
 		return sumReply{Replica: c.Self(), Applied: c.Status().Applied, Unsound: c.Recovering(), Members: c.Members()}, nil
 	}
-	g := rp.n.Groups()[req.Group]
 	if g == nil {
 		return r, fmt.Errorf("no replica of shard %d", req.Group)
 	}

@@ -78,7 +78,7 @@ func (rp *Repair) soundWithout(group uint32, self string, members []raft.Server)
 		if string(m.ID) == self {
 			return unknown
 		}
-		if r, err := rp.sumOf(ctx, m, sumRequest{Group: group}); err != nil || r.Unsound {
+		if r, err := rp.sumOf(ctx, m, sumRequest{Group: group, AnyReplica: true}); err != nil || r.Unsound {
 			return unknown
 		}
 		return accepted
@@ -123,7 +123,7 @@ func (rp *Repair) currentMembers(group uint32, own []raft.Server) []raft.Server 
 	var all sync.WaitGroup
 	for i, s := range ask {
 		// The node may have a replica with another ID. sumOf then returns the reply with its error.
-		all.Go(func() { replies[i], _ = rp.sumOf(ctx, s, sumRequest{Group: group}) })
+		all.Go(func() { replies[i], _ = rp.sumOf(ctx, s, sumRequest{Group: group, AnyReplica: true}) })
 	}
 	all.Wait()
 	best := sumReply{Members: own}
