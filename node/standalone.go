@@ -73,6 +73,7 @@ func (n *Node) isNew() bool {
 	waiting := false
 	if g := n.Groups()[core.PlainGroup]; g != nil && n.Replacement.Unserved() {
 		g.View(func(m *fsm.Machine) { waiting = m.Keyspace().Len() == 0 })
+		waiting = waiting || g.Startup.Following() != nil
 	}
 	return waiting || !n.Memory.HadData() || n.Files.BeganFromFiles()
 }

@@ -74,14 +74,16 @@ func (l *Log) Bytes(first, last uint64) (sum int64) {
 
 // Footprint returns the disk space that entries first to last keep in use. Segments are deleted oldest
 // first, so that includes what other groups have written between them.
-func (l *Log) Footprint(first, last uint64) int64 {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	x := l.w.indexLocked(l.group)
+func (l *Log) Footprint(first, last uint64) int64 { return l.w.footprint(l.group, first, last) }
+
+func (w *WAL) footprint(group uint32, first, last uint64) int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	x := w.indexLocked(group)
 	from, hasFirst := x.get(max(first, x.first))
 	to, hasLast := x.get(last)
 	var span int64
-	for _, s := range l.w.segments {
+	for _, s := range w.segments {
 		if hasFirst && hasLast && from.seg.first <= s.first && s.first < to.seg.first {
 			span += s.size
 		}

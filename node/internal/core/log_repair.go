@@ -194,6 +194,9 @@ func (r *logRepair) prepare(w *wal.WAL) error {
 				return err
 			}
 			fmt.Fprintf(r.out, "The log of group %d now ends with entry %d.\n", g, last)
+			if alone && !r.isSole(voters) {
+				fmt.Fprintf(r.out, "It names voters that have left since: run \"quorate recover --dir %s\" before you start the node.\n", r.dir)
+			}
 		}
 	}
 	for _, g := range ask {
