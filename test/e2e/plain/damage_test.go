@@ -146,7 +146,13 @@ func TestRebuildWithOutdatedMembers(t *testing.T) {
 		awaitVoters(t, 3, c.Addrs()...)
 		e2e.Must(t, c.Kill(2))
 		damageBalance(t, c.Node(2), "log/*.log")
-		e2e.Must(t, errors.Join(c.Restart(2), c.WaitReady(t.Context())))
+		e2e.Must(t, c.Restart(2))
+		e2e.Eventually(t, "the replica is rebuilt", func() error {
+			if !strings.Contains(c.Node(2).LogTail(1000), "group-1: the log has all committed entries again") {
+				return errors.New("its log does not say so")
+			}
+			return nil
+		})
 		if got := e2e.AwaitText(t, c.Addr(2), "GET", "balance"); got != balance {
 			t.Errorf("the balance is %q", got)
 		}
