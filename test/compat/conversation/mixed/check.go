@@ -1,6 +1,7 @@
 package mixed
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -108,12 +109,12 @@ func (h *History) replay(oracle *Server, events []event, data map[string]string)
 // outcome may be lost, or may follow any later unit of its pipeline, which is the history's last.
 // The sequences have no SELECT, but each event names its database.
 func (h *History) orders() [][]event {
-	events, db := slices.Clone(h.events), "$db"
+	events, selected := slices.Clone(h.events), map[int]string{}
 	for i, e := range events {
-		if events[i].db = db; e.unit.is("SELECT") && e.outcome != refused {
-			db = e.unit.calls[0].args[1]
+		if events[i].db = cmp.Or(selected[e.client], "$db"); e.unit.is("SELECT") && e.outcome != refused {
+			selected[e.client] = e.unit.calls[0].args[1]
 		} else if e.unit.calls == nil { // A new connection.
-			db = "$db"
+			delete(selected, e.client)
 		}
 	}
 	orders := [][]event{nil}
