@@ -117,7 +117,7 @@ var _ = map[byte]struct{}{
 	core.SvcQuery: {}, core.SvcCursor: {}, core.SvcSeries: {},
 	core.SvcPauseWrites: {}, core.SvcSnapshotting: {}, forward.SvcHeldUnit: {},
 	forward.SvcHold: {}, forward.SvcLetGo: {}, forward.SvcShard: {},
-	forward.SvcShardChanged: {}, core.SvcCaughtUp: {}, core.SvcAdvance: {},
+	forward.SvcShardChanged: {}, core.SvcCaughtUp: {}, core.SvcAdvance: {}, core.SvcLags: {},
 	// Package forward.
 	41: {}, 42: {}, 43: {}, 44: {},
 	// Package delivery.

@@ -129,6 +129,9 @@ const (
 
 // Services of package membership.
 const (
+	// SvcLags returns each node's longest lag in the shards that this node leads: nothing ->
+	// map[string]time.Duration. Older releases reject it.
+	SvcLags byte = 240
 	// SvcFound delivers the initial slot map: slots.Image -> nothing.
 	SvcFound byte = 3
 	// SvcJoin adds the sender to the cluster: joinRequest -> joinReply.

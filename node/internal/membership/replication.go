@@ -62,6 +62,7 @@ func (r *Replication) RegisterServices() {
 	if !r.n.ClusterMode() {
 		r.n.Mux.Handle(core.SvcEntrust, r.serveEntrust)
 		r.n.Mux.Handle(core.SvcReclaim, r.serveReclaim)
+		r.n.Mux.Handle(core.SvcLags, r.serveLags)
 	}
 }
 
@@ -217,7 +218,7 @@ type Replica struct {
 	Behind uint64 // Lag in log entries.
 	Votes  bool   // Whether it counts towards the majority for writes.
 
-	Lag time.Duration // How long it takes to store an entry.
+	Lag time.Duration // How long it takes to store an entry, in its slowest shard.
 }
 
 // Replicas queries the replicas and returns those that respond or keep storing entries. It returns
@@ -247,11 +248,11 @@ func (r *Replication) Replicas() (all []Replica) {
 	for _, s := range g.Members() {
 		votes[string(s.ID)] = s.Suffrage == raft.Voter
 	}
-	reached := g.AdvancingFollowers()
+	awaitLags, reached := r.askLags(m), g.AdvancingFollowers()
 	for id, st := range g.Statuses() {
 		reached[id] = st.Applied
 	}
-	at, lags := g.Status().Applied, g.FollowerLags()
+	at, lags := g.Status().Applied, awaitLags()
 	for _, id := range m.NodeIDs() {
 		if index, ok := reached[id]; ok && counts(m.Nodes[id]) {
 			all = append(all, Replica{Node: m.Nodes[id], Behind: at - min(at, index), Votes: votes[id], Lag: lags[id]})
