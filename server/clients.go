@@ -215,6 +215,9 @@ func replicas(n *node.Node, cfg *config.Config) func(slot int) transport.Group {
 	return func(slot int) transport.Group {
 		if cfg.Current().ReplicaReads != "linearizable" {
 			n.Reads.ReadsReplica(slot)
+			if g := n.Router.Local(slot); g != nil && !g.Startup.Synced() {
+				return nil
+			}
 			return (&router{n: n}).Local(slot)
 		}
 		if f := n.Reads.FollowerReplica(slot); f != nil {

@@ -27,10 +27,12 @@ type Startup struct {
 	replayed      atomic.Bool // all entries up to replayTo have been applied
 	restoresFirst atomic.Bool // a snapshot will be restored before the replica runs
 	whole         atomic.Bool // see Whole
+	wasComplete   atomic.Bool // Complete has returned true to Synced.
 }
 
 // replayStatus is what Startup needs from a Replica.
 type replayStatus interface {
+	Recovering() bool
 	Self() string
 	Members() []raft.Server
 	Serving() uint64
@@ -128,6 +130,15 @@ func (su *Startup) Complete() bool {
 		}
 	}
 	return false
+}
+
+// Synced reports whether the replica has caught up since it was created or has lost data. Until then,
+// its data is too incomplete even for stale reads. Afterwards, it takes no lock.
+func (su *Startup) Synced() bool {
+	if !su.wasComplete.Load() && su.Complete() {
+		su.wasComplete.Store(true)
+	}
+	return su.wasComplete.Load() && !su.replica.Recovering()
 }
 
 // Changes returns the number of changes since the log was replayed. The result of identifies the

@@ -1,13 +1,20 @@
 package sim
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/seeds"
 )
 
 // farTrip is the round trip to a replica that the majority does not need.
@@ -129,5 +136,82 @@ func TestCompactionKeepsLogOfSlowFollower(t *testing.T) {
 			}
 			has = now
 		}
+	})
+}
+
+// TestLagOfOtherShards slows a follower only in a shard that the server's primary does not lead.
+func TestLagOfOtherShards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharded(t)
+		defer c.close()
+		const primary, leader, replica = 0, 1, 2
+		var roles [3]int // The members that have these roles.
+		var key string
+		c.wait("another node than the primary leads a shard", time.Minute, func() bool {
+			for i := range 100 {
+				key = strconv.Itoa(i)
+				leads := func(g func(*node.Node) *store.Group) int {
+					return slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return g(c.nodeAt(i)).Serving() != 0 })
+				}
+				first := leads(func(n *node.Node) *store.Group { return n.Groups()[1] })
+				other := leads(func(n *node.Node) *store.Group { return n.Router.GroupOf([]byte(key)) })
+				if roles = [3]int{first, other, 3 - first - other}; first >= 0 && other >= 0 && first != other {
+					return true
+				}
+			}
+			return false
+		})
+		slow := c.nodeAt(roles[replica]).Self()
+		slow.Replica = true
+		change, _ := json.Marshal(slots.Change{Version: rules.Newest, Address: &slow})
+		for i := range c.members {
+			_, _ = c.nodeAt(i).Control().Apply(change) // Only the leader accepts it.
+		}
+		const rate = 1 << 20
+		c.net.SetBandwidth(c.members[roles[leader]].name, c.members[roles[replica]].name, rate)
+		for range 80 {
+			if reply, _, err := do(c.nodeAt(roles[leader]), "SET", key, strings.Repeat("x", rate/8)); err != nil {
+				t.Fatal(reply, err)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		if all := c.nodeAt(roles[primary]).Replication.Replicas(); len(all) != 1 || all[0].Lag < 4*time.Second {
+			t.Errorf("the primary reports %+v", all)
+		}
+	})
+}
+
+// TestRejoiningNodeServesNoPart replaces a disk in cluster mode, and copies the data over slow links.
+func TestRejoiningNodeServesNoPart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, seeds.New(t), patient)
+		defer c.close()
+		c.wait("all slots are served", time.Minute, c.served)
+		const keys = 40
+		for i := range keys {
+			c.wait("a write", time.Minute, func() bool {
+				return slices.ContainsFunc([]int{0, 1, 2}, func(at int) bool {
+					reply, _, _ := do(c.nodeAt(at), "SET", "{a}"+strconv.Itoa(i), strings.Repeat("x", 1<<17))
+					return reply == "+OK\r\n"
+				})
+			})
+		}
+		for _, from := range c.members[:2] {
+			c.net.SetBandwidth(from.name, c.members[2].name, 1<<20)
+		}
+		c.wipe(2)
+		n := c.nodeAt(2)
+		if _, problem := n.Reads.Parts(0, false); !strings.HasPrefix(problem, "LOADING") {
+			t.Errorf("before it has joined, a scan gets %q", problem)
+		}
+		c.wait("the replica may serve stale reads", 2*time.Minute, func() bool {
+			g := n.Router.GroupOf([]byte("a"))
+			return g != nil && g.Startup.Synced()
+		})
+		n.Router.GroupOf([]byte("a")).View(func(m *fsm.Machine) {
+			if has := m.Keyspace().Len(); has != keys {
+				t.Errorf("it has %d of %d keys", has, keys)
+			}
+		})
 	})
 }

@@ -146,8 +146,19 @@ func (f *FollowerReads) catchUp() (g *store.Group, now int64, err error) {
 	if err := g.Reach(mark, core.RedirectWait); err != nil {
 		return nil, 0, store.ErrNoQuorum
 	}
+	g.Startup.Whole()
 	return g, mark.Time, nil
 }
+
+// AwaitSync returns when a newly opened replica has caught up or is closed. In cluster mode, a replica
+// that does not vote has no other way to know that it has the shard's data.
+func (rd *Reads) AwaitSync(g *store.Group) {
+	for rd.n.Sleep(context.Background(), syncPoll) && rd.n.Groups()[g.ID()] == g && !g.Startup.Synced() {
+		rd.catchUp(g)
+	}
+}
+
+const syncPoll = 50 * time.Millisecond
 
 // Refresh makes the local replica apply all writes acknowledged before the call, if another node
 // leads and responds. In plain mode, what a client has seen on one node must be visible on every

@@ -122,8 +122,8 @@ func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (
 		return nil, problem
 	}
 	m, groups := rd.n.Map(), rd.n.Groups()
-	if m.Cluster == "" && rd.n.AdvertisedCluster() != "" {
-		return nil, core.ErrLoading // The slot map is not loaded yet.
+	if rd.awaitsMap(m) {
+		return nil, core.ErrLoading
 	}
 	var idle []Part // Shards without slots, for functions and keyless scripts.
 	for _, id := range m.GroupIDs() {
@@ -162,6 +162,11 @@ func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (
 	return append(all, idle...), ""
 }
 
+// awaitsMap reports whether this node has other nodes, and has yet to load or receive their slot map.
+func (rd *Reads) awaitsMap(m *slots.Map) bool {
+	return m.Cluster == "" && (rd.n.AdvertisedCluster() != "" || len(rd.n.Options.InitialNodes) > 1)
+}
+
 // PartsFollowed returns the shards of this node's primary, if it has the replica role. See Parts
 // for linearizable.
 func (rd *Reads) PartsFollowed(linearizable bool) (all []Part, problem string) {
@@ -177,6 +182,9 @@ func (rd *Reads) PartsFollowed(linearizable bool) (all []Part, problem string) {
 		replicas = rd.Recent()
 	}
 	for _, g := range replicas {
+		if !linearizable && !g.Startup.Synced() {
+			return nil, core.ErrLoading
+		}
 		p := Part{Group: g, Stale: true, Slots: m.RangesOf(g.ID())}
 		if linearizable {
 			p.Group, p.Stale, p.Copy = nil, false, &Copy{rd.followerReadsOf(g.ID())}
@@ -200,6 +208,9 @@ func awaitsReplica(mg *slots.Group, n *slots.Node) bool {
 func (rd *Reads) SlotReplica(slot int) (g *store.Group, problem string) {
 	m := rd.n.Map()
 	mg, self := m.Serving(slot), m.Nodes[rd.n.ID()]
+	if rd.awaitsMap(m) {
+		return nil, core.ErrLoading
+	}
 	if mg == nil || self == nil {
 		return nil, ""
 	}
@@ -214,7 +225,9 @@ func (rd *Reads) SlotReplica(slot int) (g *store.Group, problem string) {
 	case g == nil:
 		return nil, ""
 	case follows:
-		rd.catchUp(g) // A node with the replica role may lag.
+		if rd.catchUp(g); !g.Startup.Synced() { // A node with the replica role may lag.
+			return nil, core.ErrLoading
+		}
 	default:
 		if _, _, err := rd.followerReadsOf(mg.ID).catchUp(); err != nil {
 			return nil, rd.health.GroupDownReply(m, mg, "this slot")

@@ -112,7 +112,8 @@ func (p *PubSub) ShardUpstream() (up core.Upstream, applied uint64, ok bool) {
 	up.Up = !up.Primary.Failed
 	for _, g := range p.Followed() {
 		leader, _ := g.Leader()
-		up.Up, up.Syncing = up.Up && leader != "" && !g.Startup.Absent(), up.Syncing || g.Startup.Absent()
+		synced := g.Startup.Synced() && !g.Startup.Absent()
+		up.Up, up.Syncing = up.Up && leader != "" && synced, up.Syncing || !synced
 		up.Heard = g.Raft().LastContact
 		applied = max(applied, g.Status().Applied)
 	}
