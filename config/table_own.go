@@ -146,7 +146,8 @@ var ownTable = []directive{
 		doc: "Whether this node is a witness (`yes` or `no`). A witness votes and stores the Raft log " +
 			"and snapshots on disk, but does not keep the data in memory. It forwards its clients' " +
 			"commands to the primary. Use a witness to get a third vote without a third copy of the " +
-			"data in memory.\n" +
+			"data in memory. To shorten its log, it downloads snapshots from the other nodes, which can " +
+			"double its traffic. A download pauses while the witness is behind.\n" +
 			"The setting applies in plain mode with one shard, when two other nodes hold the data. " +
 			"Otherwise the node keeps the data in memory and logs the reason. If you change it back " +
 			"to `no`, the node loads the data from its own files and continues to vote while it does."},

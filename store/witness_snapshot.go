@@ -49,6 +49,10 @@ const (
 	// A failed request is retried every partRetryInterval, for up to partRetryTimeout.
 	partRetryInterval = time.Second
 	partRetryTimeout  = time.Minute
+	// A download pauses while the lag exceeds yieldLag. After longestYield, it requests one more part, so
+	// that the source keeps the file.
+	yieldLag     = 200 * time.Millisecond
+	longestYield = 5 * time.Second
 	// fetchLogInterval is how often progress is logged.
 	fetchLogInterval = 10 * time.Second
 )
@@ -231,6 +235,7 @@ func (w *Witness) fetch(from SnapshotSource, meta *raft.SnapshotMeta) error {
 func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMeta) error {
 	last, reported := time.Now(), time.Now()
 	for at := int64(0); at < meta.Size; {
+		w.yieldToEntries()
 		ctx, cancel := context.WithTimeout(w.fetching, partTimeout)
 		part, err := from.Part(ctx, meta.ID, at)
 		cancel()
@@ -257,6 +262,20 @@ func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMet
 		}
 	}
 	return nil
+}
+
+// yieldToEntries pauses a download while the witness is behind, because both share its link and the next
+// write may need its vote. It does not if the log has used up half of its room on the disk.
+func (w *Witness) yieldToEntries() {
+	// A request with entries does not tell how many more the leader has.
+	if addr, id := w.leader(); id != "" && id != w.id {
+		w.trans.AskStatus(id, addr, longestYield, func(st Status, _ error) { w.progress.expect(st.Applied) })
+	}
+	for began := time.Now(); w.Lag() > yieldLag && time.Since(began) < longestYield; {
+		if d := w.opt.Replica.Disk; d != nil && d.LogRoom() < w.logBytes.Load() || !retry.Sleep(w.fetching, yieldLag/10) {
+			return
+		}
+	}
 }
 
 // compact deletes the entries that the newest snapshot covers. It keeps the last of them, and a
