@@ -34,8 +34,7 @@ func (s *stalledLeader) StartAppend(raft.ServerID, raft.ServerAddress, *raft.App
 	return func() error { <-s.ended; return ErrClosed }
 }
 
-func (s *stalledLeader) Bytes(uint64, uint64) int64     { return s.entryBytes }
-func (s *stalledLeader) Footprint(uint64, uint64) int64 { return s.entryBytes }
+func (s *stalledLeader) Bytes(uint64, uint64) int64 { return s.entryBytes }
 
 func (s *stalledLeader) GetLog(index uint64, l *raft.Log) error {
 	s.read.Add(s.entryBytes)

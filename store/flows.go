@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/monotonic"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store/wal"
 )
 
 // This file keeps a leader's flows (flow.go), and derives from them how far its followers are behind and
@@ -156,8 +157,8 @@ func (r *Replica) deletable(upTo uint64) uint64 {
 			return
 		}
 		var kept int64 // A log without sizes is kept until the disk is short of space.
-		if f.sizes != nil {
-			kept = f.sizes.Footprint(has, upTo)
+		if log, ok := r.files.Log.(*wal.Log); ok {
+			kept = log.Footprint(has, upTo)
 		}
 		if d := r.opt.Disk; d == nil || kept <= (d.LogRoom()+kept)/keptShare {
 			limit = min(limit, has-1) // The next request names the term of the follower's last entry.

@@ -167,7 +167,6 @@ func (su *Startup) beforeApply(index uint64) {
 // sizedLog is a log that knows how large its entries are.
 type sizedLog interface {
 	Bytes(first, last uint64) int64
-	Footprint(first, last uint64) int64
 }
 
 // noteFiles records, before the replica starts, what it will load.
