@@ -198,10 +198,19 @@ func (rp *Replication) shardReplicas() (at int64, all []transport.Replica) {
 		asked = append(asked, node.Position{Node: r.ID, Group: group.ID})
 	}
 	found := rp.a.Node.Status.Positions(m, asked)
-	var lags map[string]time.Duration
-	var stored map[string]uint64
-	if g := rp.a.Node.Groups()[group.ID]; g != nil {
-		lags, stored = g.FollowerLags(), g.AdvancingFollowers()
+	lags, stored := map[string]time.Duration{}, map[string]uint64{}
+	for id, g := range rp.a.Node.Groups() {
+		for replica, lag := range g.FollowerLags() {
+			lags[replica] = max(lags[replica], lag)
+		}
+		// A replica that is busy with another shard may not answer, but it is not behind in this one.
+		for replica, index := range g.AdvancingFollowers() {
+			if id == group.ID {
+				stored[replica] = index
+			} else if stored[replica] == 0 {
+				stored[replica] = found[asked[0]]
+			}
+		}
 	}
 	for i, r := range replicas {
 		if offset := cmp.Or(found[asked[i+1]], stored[r.ID]); offset > 0 {
