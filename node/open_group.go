@@ -111,7 +111,7 @@ func (n *Node) openGroupOnce(group uint32, life int, members []raft.Server) erro
 		if n.core.IsFirstShard(group) && n.core.PlainCluster() {
 			// Exits when the replica has caught up or is closed.
 			n.core.Spawn(func() { n.Join.AwaitSync(g) })
-		} else if n.core.ClusterMode() {
+		} else {
 			n.core.Spawn(func() { n.Reads.AwaitSync(g) })
 		}
 	}

@@ -382,7 +382,7 @@ func (f *Group) doWithRetries(u *fsm.Unit) error {
 
 // DoStale implements transport.Group.
 func (f *Group) DoStale(u *fsm.Unit) error {
-	if g := f.replica(); g != nil {
+	if g := f.replica(); g != nil && g.Startup.Synced() {
 		return g.DoStale(u)
 	}
 	return store.ErrNotLeader

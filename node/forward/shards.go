@@ -51,10 +51,10 @@ func (s *Shards) Do(u *fsm.Unit) error {
 	return s.run(u, (*Group).Do)
 }
 
-// DoStale implements transport.Group. A shard without a local replica is read at its primary.
+// DoStale implements transport.Group. A shard is read at its primary until a local replica has its data.
 func (s *Shards) DoStale(u *fsm.Unit) error {
 	return s.run(u, func(f *Group, u *fsm.Unit) error {
-		if f.replica() == nil {
+		if g := f.replica(); g == nil || !g.Startup.Synced() {
 			return f.Do(u)
 		}
 		return f.DoStale(u)

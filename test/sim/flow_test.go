@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -212,6 +213,40 @@ func TestRejoiningNodeServesNoPart(t *testing.T) {
 			if has := m.Keyspace().Len(); has != keys {
 				t.Errorf("it has %d of %d keys", has, keys)
 			}
+		})
+	})
+}
+
+// TestNewShardServesNoStaleRead replaces a disk in plain mode. The node receives the shards one by one.
+func TestNewShardServesNoStaleRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharded(t)
+		defer c.close()
+		var keys []string
+		for i := 0; len(keys) < 40; i++ {
+			if key := strconv.Itoa(i); c.nodeAt(0).Router.GroupOf([]byte(key)).ID() == 2 {
+				keys = append(keys, key)
+				if reply, _, err := do(c.nodeAt(0), "SET", key, strings.Repeat("x", 1<<17)); err != nil {
+					t.Fatal(reply, err)
+				}
+			}
+		}
+		for _, from := range c.members[:2] {
+			c.net.SetBandwidth(from.name, c.members[2].name, 1<<20)
+		}
+		c.wipe(2)
+		n, last := c.nodeAt(2), []byte(keys[len(keys)-1])
+		c.wait("the node has the shard", 2*time.Minute, func() bool {
+			g := n.Groups()[2]
+			if g == nil {
+				return false
+			}
+			synced, w := g.Startup.Synced(), &resp.Writer{Proto: 2}
+			err := n.Forwarder.Of(2).DoStale(&fsm.Unit{Ops: []fsm.Op{{Cmd: byName["EXISTS"], Args: [][]byte{[]byte("EXISTS"), last}, Slot: -1}}, Reply: w})
+			if err == nil && string(w.Buf) != ":1\r\n" {
+				t.Fatalf("a stale read gets %q", w.Buf)
+			}
+			return synced && err == nil
 		})
 	})
 }

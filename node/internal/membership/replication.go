@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -206,10 +207,21 @@ func (r *Replication) Upstream() (u core.Upstream, ok bool) {
 		return u, true
 	}
 	u.Heard = g.Raft().LastContact
-	if !synced(g) {
+	if !synced(g) || r.lacksShard() {
 		u.Up, u.Syncing = false, true
 	}
 	return u, true
+}
+
+// lacksShard reports whether this node has yet to receive the data of a shard that has slots.
+func (r *Replication) lacksShard() bool {
+	m, groups := r.n.Map(), r.n.Groups()
+	for id, mg := range m.Groups {
+		if g := groups[id]; (g == nil || !g.Startup.Synced()) && slices.Contains(mg.Members, r.n.ID()) && len(m.RangesOf(id)) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Replica describes a replica as seen by its primary.

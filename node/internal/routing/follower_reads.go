@@ -150,11 +150,20 @@ func (f *FollowerReads) catchUp() (g *store.Group, now int64, err error) {
 	return g, mark.Time, nil
 }
 
-// AwaitSync returns when a newly opened replica has caught up or is closed. In cluster mode, a replica
-// that does not vote has no other way to know that it has the shard's data.
+// AwaitSync returns when a newly opened replica has caught up or is closed. A replica that does not vote
+// has no other way to know that it has the shard's data. The goal stays fixed, so that a lagging one reaches it.
 func (rd *Reads) AwaitSync(g *store.Group) {
+	var goal store.Mark
 	for rd.n.Sleep(context.Background(), syncPoll) && rd.n.Groups()[g.ID()] == g && !g.Startup.Synced() {
-		rd.catchUp(g)
+		if leader, _ := g.Leader(); leader == "" || leader == g.Self() {
+			continue
+		}
+		if goal.Term != g.Status().Term {
+			goal, _ = g.FetchMark(rd.followerReadsOf(g.ID()).ask) // It is zero after an error.
+		}
+		if goal.Term != 0 && g.Reach(goal, syncPoll) == nil {
+			g.Startup.Whole()
+		}
 	}
 }
 
