@@ -242,7 +242,8 @@ func TestFetchGoesOn(t *testing.T) {
 					}
 					return c.fails(s.asked)
 				}
-				w := &Witness{Replica: &Replica{log: hclog.NewNullLogger()}}
+				_, link := raft.NewInmemTransport("here")
+				w := &Witness{Replica: openReplica(t, "a", lonely{link}, nil)}
 				w.fetching, stop = context.WithCancel(t.Context())
 				defer stop()
 				var got bytes.Buffer
