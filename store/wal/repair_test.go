@@ -35,6 +35,9 @@ func TestRepairAfterCompaction(t *testing.T) {
 		}
 		for _, name := range slices.Sorted(maps.Keys(x.d.dir)) {
 			for at := 0; strings.HasSuffix(name, segmentSuffix) && at < len(x.d.dir[name].cache); at += align {
+				if testing.Short() && r.IntN(10) > 0 {
+					continue
+				}
 				if err := repairTwice(x.d.flip(name, 8*at), r, past); err != nil {
 					t.Fatalf("byte %d of %s: %v", at, name, err)
 				}
