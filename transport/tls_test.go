@@ -344,14 +344,24 @@ func (s *secureServer) awaitsHandshake() bool {
 func TestManyHandshakes(t *testing.T) {
 	s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
 	s.Limits().MaxClients.Store(110) // of which half may be in a handshake
+	// On a busy machine, a client can pause for so long that it would be evicted.
+	s.handshakes.mu.Lock()
+	s.handshakes.stalls.note(time.Hour, time.Now().Add(time.Hour))
+	s.handshakes.mu.Unlock()
+	config := s.client.Clone()
+	config.ServerName = "127.0.0.1"
 	var wg sync.WaitGroup
+	defer wg.Wait()
+	queued := make(chan struct{})
+	defer close(queued)
 	for range 100 {
 		wg.Go(func() {
-			c, err := tls.Dial("tcp", s.addr, s.client)
+			socket, err := net.Dial("tcp", s.addr)
 			if err != nil {
 				t.Error(err)
 				return
 			}
+			c := tls.Client(&pausingConn{socket, 1, func() { <-queued }}, config)
 			defer c.Close()
 			if _, err = io.WriteString(c, "PING\r\n"); err == nil {
 				_, err = io.ReadFull(c, make([]byte, 7))
@@ -361,7 +371,11 @@ func TestManyHandshakes(t *testing.T) {
 			}
 		})
 	}
-	wg.Wait()
+	waitFor(t, "the clients beyond the limit are queued", func() bool {
+		s.handshakes.mu.Lock()
+		defer s.handshakes.mu.Unlock()
+		return s.handshakes.waiting.Len() == 100-110/2
+	})
 }
 
 // TestStalls: a client has to make room when it takes much longer than others did lately.
