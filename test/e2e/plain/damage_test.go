@@ -104,8 +104,8 @@ func TestPromotionRepairsFiles(t *testing.T) {
 	}
 }
 
-// TestFounderLosesMembership damages an entry from the time when the first node was the only voter. What is
-// left of its log does not name the other nodes.
+// TestFounderLosesMembership damages an entry from the time when the first node was the only voter.
+// What is left of its log does not name the other nodes.
 func TestFounderLosesMembership(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 3})
@@ -115,7 +115,7 @@ func TestFounderLosesMembership(t *testing.T) {
 	awaitVoters(t, 3, c.Addrs()...)
 	e2e.Must(t, c.Terminate(0))
 	damageBalance(t, c.Node(0), "log/*.log")
-	e2e.AwaitText(t, c.Addr(1), "SET", "later", "write")
+	e2e.AwaitText(t, c.Addr(e2e.LeaderOf(t, c)), "SET", "later", "write")
 
 	bin, err := harness.Binary()
 	e2e.Must(t, err)
