@@ -255,6 +255,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 		return nil, err
 	}
 	g.Replica = r
+	g.Startup.noteOpened()
 	g.Participant.replica.Store(r)
 	neighbors.Store(r, uint64(0))
 	g.came()

@@ -27,7 +27,8 @@ type Startup struct {
 	replayed      atomic.Bool // all entries up to replayTo have been applied
 	restoresFirst atomic.Bool // a snapshot will be restored before the replica runs
 	whole         atomic.Bool // see Whole
-	wasComplete   atomic.Bool // Complete has returned true to Synced.
+	synced        atomic.Bool // see Synced
+	wasVoter      bool        // the replica had its vote when it was opened
 }
 
 // replayStatus is what Startup needs from a Replica.
@@ -114,7 +115,7 @@ func (su *Startup) Absent() (absent bool) {
 	return absent
 }
 
-// Whole records that a learner has caught up with its primary. In plain mode, some learners never
+// Whole records that the replica has applied its primary's log. In plain mode, some learners never
 // become voters.
 func (su *Startup) Whole() { su.whole.Store(true) }
 
@@ -124,21 +125,36 @@ func (su *Startup) Complete() bool {
 	if _, through := su.Replaying(); !through || su.Absent() {
 		return false
 	}
-	for _, s := range su.replica.Members() {
-		if string(s.ID) == su.replica.Self() {
-			return s.Suffrage == raft.Voter || su.whole.Load()
-		}
-	}
-	return false
+	member, votes := su.membership()
+	return votes || member && su.whole.Load()
 }
 
-// Synced reports whether the replica has caught up since it was created or has lost data. Until then,
-// its data is too incomplete even for stale reads. Afterwards, it takes no lock.
-func (su *Startup) Synced() bool {
-	if !su.wasComplete.Load() && su.Complete() {
-		su.wasComplete.Store(true)
+// membership reports whether the group's newest configuration lists this replica, and as a voter.
+func (su *Startup) membership() (member, votes bool) {
+	for _, s := range su.replica.Members() {
+		if string(s.ID) == su.replica.Self() {
+			return true, s.Suffrage == raft.Voter
+		}
 	}
-	return su.wasComplete.Load() && !su.replica.Recovering()
+	return false, false
+}
+
+// noteOpened records whether the replica starts as a voter with an intact log.
+func (su *Startup) noteOpened() {
+	_, votes := su.membership()
+	su.wasVoter = votes && !su.replica.Recovering()
+}
+
+// Synced reports whether the replica has caught up since it was created or has lost data. Until
+// then, its data is too incomplete even for stale reads. Afterwards, it takes no lock.
+//
+// A replica gets its vote for entries that it has stored, and may apply them much later. The vote
+// therefore counts only if the replay at startup includes those entries.
+func (su *Startup) Synced() bool {
+	if !su.synced.Load() && (su.wasVoter || su.whole.Load() || su.replica.Serving() != 0) && su.Complete() {
+		su.synced.Store(true)
+	}
+	return su.synced.Load() && !su.replica.Recovering()
 }
 
 // Changes returns the number of changes since the log was replayed. The result of identifies the

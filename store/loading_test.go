@@ -358,3 +358,41 @@ func TestProgressIncludesLog(t *testing.T) {
 		}
 	}
 }
+
+// votingReplica is the status of a voter whose log is stored, whatever it has applied.
+type votingReplica struct{ recovering bool }
+
+func (r *votingReplica) Recovering() bool     { return r.recovering }
+func (*votingReplica) Self() string           { return "a" }
+func (*votingReplica) Members() []raft.Server { return voters("a b c").Servers }
+func (*votingReplica) Serving() uint64        { return 0 }
+func (*votingReplica) Raft() Figures          { return Figures{} }
+func (*votingReplica) pendingEntries() bool   { return false }
+
+// newcomer is a votingReplica that is not a member yet.
+type newcomer struct{ votingReplica }
+
+func (*newcomer) Members() []raft.Server { return nil }
+
+// TestVoteDoesNotImplySync checks that a replica that gets its vote for the entries that it has
+// stored serves no stale read until it has applied them.
+func TestVoteDoesNotImplySync(t *testing.T) {
+	for name, c := range map[string]struct {
+		atOpen replayStatus
+		synced bool
+	}{
+		"restarted": {&votingReplica{}, true},
+		"promoted":  {&newcomer{}, false},
+		"recovered": {&votingReplica{recovering: true}, false},
+	} {
+		su := &Startup{state: &shardState{}, replica: c.atOpen}
+		su.noteOpened()
+		su.replica = &votingReplica{}
+		if su.Synced() != c.synced {
+			t.Errorf("%s: before it has applied a leader's log, Synced is %v", name, !c.synced)
+		}
+		if su.Whole(); !su.Synced() {
+			t.Errorf("%s: it is not synced after applying a leader's log", name)
+		}
+	}
+}

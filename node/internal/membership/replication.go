@@ -112,8 +112,8 @@ func (r *Replication) Cut() bool {
 	return time.Since(g.Raft().LastContact) > cutAfter && synced(g)
 }
 
-// synced reports whether a replica has caught up since it was created or has lost data.
-func synced(g *store.Group) bool { return g.Startup.Complete() && !g.Recovering() }
+// synced reports whether a replica has caught up once, and is still a member that has its data.
+func synced(g *store.Group) bool { return g.Startup.Synced() && g.Startup.Complete() }
 
 // Primary returns this replica's primary from the slot map, or nil if this node is not a replica.
 // If this node was the last leader, it returns a node without the replica role. It takes no lock.

@@ -150,8 +150,9 @@ func (f *FollowerReads) catchUp() (g *store.Group, now int64, err error) {
 	return g, mark.Time, nil
 }
 
-// AwaitSync returns when a newly opened replica has caught up or is closed. A replica that does not vote
-// has no other way to know that it has the shard's data. The goal stays fixed, so that a lagging one reaches it.
+// AwaitSync returns when a newly opened replica has caught up or is closed. A new replica has no
+// other way to know that it has the shard's data. The goal stays fixed, so that a lagging replica
+// reaches it.
 func (rd *Reads) AwaitSync(g *store.Group) {
 	var goal store.Mark
 	for rd.n.Sleep(context.Background(), syncPoll) && rd.n.Groups()[g.ID()] == g && !g.Startup.Synced() {
