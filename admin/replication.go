@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/follow"
@@ -198,11 +197,8 @@ func (rp *Replication) shardReplicas() (at int64, all []transport.Replica) {
 		asked = append(asked, node.Position{Node: r.ID, Group: group.ID})
 	}
 	found := rp.a.Node.Status.Positions(m, asked)
-	lags, stored := map[string]time.Duration{}, map[string]uint64{}
+	lags, stored := rp.a.Node.Replication.Lags(), map[string]uint64{}
 	for id, g := range rp.a.Node.Groups() {
-		for replica, lag := range g.FollowerLags() {
-			lags[replica] = max(lags[replica], lag)
-		}
 		// A replica that is busy with another shard may not answer, but it is not behind in this one.
 		for replica, index := range g.AdvancingFollowers() {
 			if id == group.ID {
