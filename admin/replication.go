@@ -199,7 +199,8 @@ func (rp *Replication) shardReplicas() (at int64, all []transport.Replica) {
 	found := rp.a.Node.Status.Positions(m, asked)
 	lags, stored := rp.a.Node.Replication.Lags(), map[string]uint64{}
 	for id, g := range rp.a.Node.Groups() {
-		// A replica that is busy with another shard may not answer, but it is not behind in this one.
+		// A replica that is busy with another shard may not answer, but it is not behind in this
+		// one.
 		for replica, index := range g.AdvancingFollowers() {
 			if id == group.ID {
 				stored[replica] = index

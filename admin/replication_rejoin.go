@@ -62,8 +62,9 @@ func (rp *Replication) Decide(ctx context.Context, until time.Time) {
 }
 
 // unused reports whether the server is new and no client has ever written to it. Being empty is not
-// enough, because a cache that is in use may be empty too. It is not necessary either: a member whose
-// data directory was deleted loads the outdated dump.rdb that it has left beside that directory.
+// enough, because a cache that is in use may be empty too. It is not necessary either: a member
+// whose data directory was deleted loads the outdated dump.rdb that it has left beside that
+// directory.
 func (rp *Replication) unused() bool {
 	g := rp.a.Node.Router.Local(0)
 	if g == nil || !rp.a.Node.Replacement.Unserved() || !rp.empty() && !rp.a.Node.Loaded().FromNode {

@@ -113,8 +113,8 @@ func TestDamagedMapSnapshotAtStart(t *testing.T) {
 	})
 }
 
-// TestFollowerRepairsLastEntry damages the last entry of an idle shard. The repair needs another entry,
-// which only the leader can add.
+// TestFollowerRepairsLastEntry damages the last entry of an idle shard. The repair needs another
+// entry, which only the leader can add.
 func TestFollowerRepairsLastEntry(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {

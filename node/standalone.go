@@ -78,8 +78,9 @@ func (n *Node) isNew() bool {
 	return waiting || !n.Memory.HadData() || n.Files.BeganFromFiles()
 }
 
-// awaitIndependence waits for Options.Independent. It returns false if the node joins a cluster or stops.
-// A server with several shards is a cluster, and would no longer hold back its clients until it has joined.
+// awaitIndependence waits for Options.Independent. It returns false if the node joins a cluster or
+// stops. A server with several shards is a cluster, and would no longer hold back its clients until
+// it has joined.
 func (n *Node) awaitIndependence() bool {
 	for known := n.core.Options.Independent; known != nil && !known() && !n.core.Clustered(); {
 		if !n.core.Sleep(context.Background(), 10*time.Millisecond) {

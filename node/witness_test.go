@@ -112,7 +112,8 @@ func TestWitnessFiles(t *testing.T) {
 	})
 }
 
-// TestRebuildBesideWitness checks that a witness counts toward the majority that a rebuild waits for.
+// TestRebuildBesideWitness checks that a witness counts toward the majority that a rebuild waits
+// for.
 func TestRebuildBesideWitness(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {

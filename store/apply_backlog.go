@@ -24,8 +24,8 @@ import (
 // backlogBytes is roughly how much content may wait in the queue.
 const backlogBytes = 1 << 20
 
-// heldBacklogs multiplies backlogBytes for entries that are still in memory, unless memory is limited.
-// Reading them from the disk again would slow down a replica that is already behind.
+// heldBacklogs multiplies backlogBytes for entries that are still in memory, unless memory is
+// limited. Reading them from the disk again would slow down a replica that is already behind.
 const heldBacklogs = 8
 
 // omitted is the Extensions of an entry that waits without its content.

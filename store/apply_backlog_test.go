@@ -14,7 +14,8 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// largeWrites returns the log of a shard that has overwritten a value of 1 MiB many times. It has no members.
+// largeWrites returns the log of a shard that has overwritten a value of 1 MiB many times. It has
+// no members.
 func largeWrites(t *testing.T, writes int) (entries []*raft.Log) {
 	files, err := OpenFiles(t.TempDir(), false, hclog.NewNullLogger())
 	must(t, err)

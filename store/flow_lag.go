@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// A follower's lag is the age of the oldest entry that it has not stored. The leader samples the end of its
-// log, at intervals that grow with the lag, so a few hundred samples cover hours.
+// A follower's lag is the age of the oldest entry that it has not stored. The leader samples the
+// end of its log, at intervals that grow with the lag, so a few hundred samples cover hours.
 //
-// Timing one entry after another, as type progress does, shows a growing lag only in ever longer steps.
+// Timing one entry after another, as type progress does, shows a growing lag only in ever longer
+// steps.
 
 const (
 	// lagResolution is the number of samples in a period as long as the lag.
@@ -30,13 +31,15 @@ type flowLag struct {
 	mu      sync.Mutex
 	waiting []lagSample // Those that the follower has not stored, oldest first.
 
-	// The trend counts only when the follower stores entries, because one that stands still is not slow.
+	// The trend counts only when the follower stores entries, because one that stands still is not
+	// slow.
 	compared time.Time
 	before   time.Duration // The lag at that time.
 	growing  bool
 }
 
-// measure returns the lag, given the last entries of the leader and the follower. Call it regularly.
+// measure returns the lag, given the last entries of the leader and the follower. Call it
+// regularly.
 func (l *flowLag) measure(last, stored uint64) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestFlowLag writes ten entries in each step, to a follower that stores fewer and then more than that.
+// TestFlowLag writes ten entries in each step, to a follower that stores fewer and then more than
+// that.
 func TestFlowLag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const step = 100 * time.Millisecond

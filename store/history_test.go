@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestArchiveFindsDamagedSnapshot checks that the replica replaces a snapshot that the archive cannot copy.
+// TestArchiveFindsDamagedSnapshot checks that the replica replaces a snapshot that the archive
+// cannot copy.
 func TestArchiveFindsDamagedSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	files, err := OpenFiles(dir, false, hclog.NewNullLogger())

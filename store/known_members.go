@@ -12,13 +12,15 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// A damaged log can lose the entries that changed the group's members. By what is left, the founder of
-// a group would be its only voter again, and would impose its truncated log on the others. A replica
-// therefore keeps a copy of the newest committed configuration in its stable store.
+// A damaged log can lose the entries that changed the group's members. By what is left, the founder
+// of a group would be its only voter again, and would impose its truncated log on the others. A
+// replica therefore keeps a copy of the newest committed configuration in its stable store.
 //
-// The alternative is to ask the peers. But a repair runs before the node can reach them, or offline.
+// The alternative is to ask the peers. But a repair runs before the node can reach them, or
+// offline.
 
-// keyMembers is the key of that copy: the index (8 bytes, big endian), the configuration and a checksum.
+// keyMembers is the key of that copy: the index (8 bytes, big endian), the configuration and a
+// checksum.
 const keyMembers = "quorate-members"
 
 // readMembers returns the copy. The index is 0 if the copy is missing or damaged.

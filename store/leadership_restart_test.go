@@ -179,7 +179,8 @@ func TestLateVoterJoinsElection(t *testing.T) {
 			time.Sleep(time.Minute)
 			for _, r := range []*Replica{a, b, c} {
 				v, _, err := readVote(r.files.Stable)
-				// The winner's first entry can overtake its request to the late voter, which then needs no vote.
+				// The winner's first entry can overtake its request to the late voter, which then
+				// needs no vote.
 				overtaken := r == a && v.cand == nil && r.Status().Term == 8
 				if err != nil || !overtaken && (v.term != 8 || !strings.Contains(string(v.cand), "host-b")) {
 					t.Errorf("a starts after %v: %s has stored a vote for %q in term %d: %v", late, r.id, v.cand, v.term, err)

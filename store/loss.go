@@ -9,8 +9,8 @@ import "errors"
 
 const keyLoss = "quorate-lost-writes"
 
-// NoteLoss records that a stopped replica may have lost acknowledged writes. Its files then decide who
-// its members are, because the indexes of the lost entries will be used again.
+// NoteLoss records that a stopped replica may have lost acknowledged writes. Its files then decide
+// who its members are, because the indexes of the lost entries will be used again.
 func (f *Files) NoteLoss() error {
 	return errors.Join(f.Stable.Set([]byte(keyLoss), []byte("yes")), f.Stable.Set([]byte(keyMembers), nil))
 }

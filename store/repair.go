@@ -117,8 +117,8 @@ type entryAsker interface {
 	AskForEntry(id raft.ServerID, addr raft.ServerAddress, limit time.Duration)
 }
 
-// advance makes the leader add an entry, unless one is waiting for a majority. That majority may need the
-// repair first, so it does not wait.
+// advance makes the leader add an entry, unless one is waiting for a majority. That majority may
+// need the repair first, so it does not wait.
 func (r *Replica) advance() {
 	if r.raft.CommitIndex() != r.raft.LastIndex() {
 		return

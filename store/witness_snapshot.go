@@ -49,8 +49,8 @@ const (
 	// A failed request is retried every partRetryInterval, for up to partRetryTimeout.
 	partRetryInterval = time.Second
 	partRetryTimeout  = time.Minute
-	// A download pauses while the lag exceeds yieldLag. After longestYield, it requests one more part, so
-	// that the source keeps the file.
+	// A download pauses while the lag exceeds yieldLag. After longestYield, it requests one more
+	// part, so that the source keeps the file.
 	yieldLag     = 200 * time.Millisecond
 	longestYield = 5 * time.Second
 	// fetchLogInterval is how often progress is logged.
@@ -264,8 +264,8 @@ func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMet
 	return nil
 }
 
-// yieldToEntries pauses a download while the witness is behind, because both share its link and the next
-// write may need its vote. It does not if the log has used up half of its room on the disk.
+// yieldToEntries pauses a download while the witness is behind, because both share its link and the
+// next write may need its vote. It does not if the log has used up half of its room on the disk.
 func (w *Witness) yieldToEntries() {
 	// A request with entries does not tell how many more the leader has.
 	if addr, id := w.leader(); id != "" && id != w.id {

@@ -51,7 +51,8 @@ func (s *Shards) Do(u *fsm.Unit) error {
 	return s.run(u, (*Group).Do)
 }
 
-// DoStale implements transport.Group. A shard is read at its primary until a local replica has its data.
+// DoStale implements transport.Group. A shard is read at its primary until a local replica has its
+// data.
 func (s *Shards) DoStale(u *fsm.Unit) error {
 	return s.run(u, func(f *Group, u *fsm.Unit) error {
 		if g := f.replica(); g == nil || !g.Startup.Synced() {

@@ -72,8 +72,8 @@ func (l *Log) Bytes(first, last uint64) (sum int64) {
 	return l.w.indexLocked(l.group).bytes(first, last)
 }
 
-// Footprint returns the disk space that entries first to last keep in use. Segments are deleted oldest
-// first, so that includes what other groups have written between them.
+// Footprint returns the disk space that entries first to last keep in use. Segments are deleted
+// oldest first, so that includes what other groups have written between them.
 func (l *Log) Footprint(first, last uint64) int64 { return l.w.footprint(l.group, first, last) }
 
 func (w *WAL) footprint(group uint32, first, last uint64) int64 {

@@ -12,11 +12,11 @@ import (
 // groups lose: the records of a damaged batch can't be identified, and each batch builds on those before
 // it. The files stay beside the log with another name, which Repair returns.
 //
-// Compaction may have deleted older entries because of records that follow the damage. If that leaves a
-// gap, the group also loses the entries before the gap.
+// Compaction may have deleted older entries because of records that follow the damage. If that
+// leaves a gap, the group also loses the entries before the gap.
 //
-// Before anything changes, prepare receives the log as it will be, for reading. If it fails, nothing
-// changes. Repair can be repeated after a crash, and does not change a log without damage.
+// Before anything changes, prepare receives the log as it will be, for reading. If it fails,
+// nothing changes. Repair can be repeated after a crash, and does not change a log without damage.
 func Repair(dir string, prepare func(*WAL) error) (kept []string, err error) {
 	return repair(osFiles{}, dir, prepare)
 }
@@ -39,8 +39,8 @@ func repair(fs fileSystem, dir string, prepare func(*WAL) error) (kept []string,
 	return kept, w.trimGaps()
 }
 
-// trimGaps records that the entries before the gaps are deleted. It uses a new segment, because the last
-// one may be full.
+// trimGaps records that the entries before the gaps are deleted. It uses a new segment, because the
+// last one may be full.
 func (w *WAL) trimGaps() error {
 	path := segmentPath(w.dir, w.seq)
 	if err := w.replace(path); err != nil {

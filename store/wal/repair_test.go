@@ -14,8 +14,9 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// TestRepairAfterCompaction damages the sectors of random logs in turn, and interrupts each repair with a
-// power failure. Compaction has moved and deleted entries, so the part before the damage can have gaps.
+// TestRepairAfterCompaction damages the sectors of random logs in turn, and interrupts each repair
+// with a power failure. Compaction has moved and deleted entries, so the part before the damage can
+// have gaps.
 func TestRepairAfterCompaction(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 1))
 	for range 20 {
@@ -46,8 +47,8 @@ func TestRepairAfterCompaction(t *testing.T) {
 	}
 }
 
-// repairTwice repairs a log, once with a power failure and once without. It then checks that the log
-// opens, has only entries that it had before, and takes more.
+// repairTwice repairs a log, once with a power failure and once without. It then checks that the
+// log opens, has only entries that it had before, and takes more.
 func repairTwice(d *disk, r *rand.Rand, past []model) error {
 	accept := func(*WAL) error { return nil }
 	d.crashAt = 1 + r.IntN(60)

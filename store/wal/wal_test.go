@@ -762,7 +762,8 @@ func TestOpenToRead(t *testing.T) {
 	}
 }
 
-// TestFootprint checks that the entries of one group count the segments that they share with others.
+// TestFootprint checks that the entries of one group count the segments that they share with
+// others.
 func TestFootprint(t *testing.T) {
 	w := open(t, t.TempDir())
 	defer w.Close()

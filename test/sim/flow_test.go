@@ -182,7 +182,8 @@ func TestLagOfOtherShards(t *testing.T) {
 	})
 }
 
-// TestRejoiningNodeServesNoPart replaces a disk in cluster mode, and copies the data over slow links.
+// TestRejoiningNodeServesNoPart replaces a disk in cluster mode, and copies the data over slow
+// links.
 func TestRejoiningNodeServesNoPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, seeds.New(t), patient)
@@ -217,7 +218,8 @@ func TestRejoiningNodeServesNoPart(t *testing.T) {
 	})
 }
 
-// TestNewShardServesNoStaleRead replaces a disk in plain mode. The node receives the shards one by one.
+// TestNewShardServesNoStaleRead replaces a disk in plain mode. The node receives the shards one by
+// one.
 func TestNewShardServesNoStaleRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSharded(t)

@@ -88,7 +88,8 @@ type Script struct {
 	Entered  bool     // Running.Begin has registered it.
 }
 
-// NowMilli returns the time in the unit of Script.Since. That is the Unix time, until the system's clock is set.
+// NowMilli returns the time in the unit of Script.Since. That is the Unix time, until the system's
+// clock is set.
 func NowMilli() int64 { return monotonic.Now() / 1e6 }
 
 // Begin registers a script until End is called. It returns false if all slots are in use, in which

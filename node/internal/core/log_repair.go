@@ -129,7 +129,8 @@ func (r *logRepair) isSole(voters []string) bool {
 	return r.id.Mode != "cluster" && r.id.Cluster == "" || len(voters) == 1 && slots.NodeOf(voters[0]) == r.id.Node
 }
 
-// checkVote returns an error if a replica could elect itself only because it has forgotten its peers.
+// checkVote returns an error if a replica could elect itself only because it has forgotten its
+// peers.
 func (r *logRepair) checkVote() error {
 	if r.id.Log != datadir.LogShared {
 		return nil

@@ -72,8 +72,9 @@ type Options struct {
 	// InitialGroups is the number of shards of a new cluster. Zero means one per node, or one in
 	// plain mode.
 	InitialGroups int
-	// Independent reports whether a standalone node is known to be a server of its own, and not a replica
-	// that has yet to join. Until then, it does not create its initial shards. Nil means always.
+	// Independent reports whether a standalone node is known to be a server of its own, and not a
+	// replica that has yet to join. Until then, it does not create its initial shards. Nil means
+	// always.
 	Independent func() bool
 	// Seed names the files from which a new plain-mode node loads its initial data.
 	Seed      Seed

@@ -123,7 +123,8 @@ const (
 	// SvcCaughtUp waits briefly until a replica has applied an entry: group (4 bytes), index (8 bytes)
 	// -> 1 or 0. Older releases reject it.
 	SvcCaughtUp byte = 238
-	// SvcAdvance asks a leader to add an empty entry: group (4 bytes) -> nothing. Older releases reject it.
+	// SvcAdvance asks a leader to add an empty entry: group (4 bytes) -> nothing. Older releases
+	// reject it.
 	SvcAdvance byte = 239
 )
 

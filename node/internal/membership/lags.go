@@ -36,7 +36,8 @@ func (r *Replication) serveLags(context.Context, string, []byte) ([]byte, error)
 	return json.Marshal(r.Lags())
 }
 
-// askLags begins to collect the lags from all leaders. await returns those that have arrived in time.
+// askLags begins to collect the lags from all leaders. await returns those that have arrived in
+// time.
 func (r *Replication) askLags(m *slots.Map) (await func() map[string]time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), lagsWithin+r.n.Mux.Distance())
 	lags := r.Lags()

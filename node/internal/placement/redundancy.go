@@ -268,8 +268,8 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 	return report
 }
 
-// knownStatuses returns the members' last answers. A member whose answer is delayed by a saturated link
-// gets an empty status, and so counts as behind instead of down.
+// knownStatuses returns the members' last answers. A member whose answer is delayed by a saturated
+// link gets an empty status, and so counts as behind instead of down.
 func knownStatuses(r *store.Replica) map[string]store.Status {
 	all, advancing := map[string]store.Status{}, r.AdvancingFollowers()
 	for _, s := range r.Members() {

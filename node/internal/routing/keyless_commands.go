@@ -162,7 +162,8 @@ func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (
 	return append(all, idle...), ""
 }
 
-// awaitsMap reports whether this node has other nodes, and has yet to load or receive their slot map.
+// awaitsMap reports whether this node has other nodes, and has yet to load or receive their slot
+// map.
 func (rd *Reads) awaitsMap(m *slots.Map) bool {
 	return m.Cluster == "" && (rd.n.AdvertisedCluster() != "" || len(rd.n.Options.InitialNodes) > 1)
 }

@@ -108,8 +108,9 @@ func (rp *Repair) DiscardIfDamaged(group uint32, self string, files *store.Files
 	})
 }
 
-// currentMembers returns a group's members according to the healthy replica that has applied the most.
-// The members in this node's own files may be outdated, and are the result only if no replica answers.
+// currentMembers returns a group's members according to the healthy replica that has applied the
+// most. The members in this node's own files may be outdated, and are the result only if no replica
+// answers.
 func (rp *Repair) currentMembers(group uint32, own []raft.Server) []raft.Server {
 	ctx, cancel := context.WithTimeout(context.Background(), comparePoll)
 	defer cancel()

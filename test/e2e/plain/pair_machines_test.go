@@ -87,8 +87,8 @@ func TestPairOnMachines(t *testing.T) {
 	})
 }
 
-// TestWipedPrimaryWithDump deletes the data directory of the first primary, whose configuration names no
-// other node. Its dump.rdb remains, and is outdated.
+// TestWipedPrimaryWithDump deletes the data directory of the first primary, whose configuration
+// names no other node. Its dump.rdb remains, and is outdated.
 func TestWipedPrimaryWithDump(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewNetwork(t, 3)
