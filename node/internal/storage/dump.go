@@ -187,7 +187,7 @@ func (fl *Files) CompleteGroups() (groups []*store.Group, err error) {
 		switch g := usable[id]; {
 		case g == nil:
 			return nil, fmt.Errorf("%w: the replica of shard %d is being opened, rebuilt or removed", ErrIncomplete, id)
-		case !g.Startup.Complete():
+		case !g.Startup.Synced() || !g.Startup.Complete():
 			return nil, fmt.Errorf("%w: the replica of shard %d is behind", ErrIncomplete, id)
 		default:
 			groups = append(groups, g)
