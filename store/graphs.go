@@ -34,7 +34,6 @@ type graphs struct {
 	wake    chan struct{}
 
 	all       []*graph                        // Owned by run.
-	replayEnd time.Time                       // Likewise; see Startup.applied.
 	any       atomic.Bool                     // An index has a vector field.
 	congested atomic.Pointer[[]*search.Index] // Nil if no index is.
 }
@@ -103,29 +102,13 @@ func (gs *graphs) run(stop <-chan struct{}) {
 	}
 }
 
-// applied reports whether the log that existed at startup has been applied. Loading a graph's file
-// must wait for that, because it restores the links of only those vectors that are present.
-//
-// The state machine never sees Raft's own entries. If a follower's log ends with one, only
-// Startup.Replaying shows the end, but it does so while the last entries are still being applied.
-// applied then waits for a margin, and end keeps the start of that wait between calls.
-func (su *Startup) applied(end *time.Time) bool {
-	const margin = 5 * time.Second
-	if su.replica.Serving() != 0 || su.state.usable(func(m *fsm.Machine) bool { return m.Index() >= su.replayTo }) {
-		return true
-	}
-	if _, through := su.Replaying(); !through || end.IsZero() {
-		*end = time.Now()
-	}
-	return time.Since(*end) > margin
-}
-
 // refresh updates the list of graphs, loads the files of new ones, and deletes the files of dropped
 // ones. It returns false if that is not possible yet.
 func (gs *graphs) refresh() bool {
 	var found []*graph
 	var files []string
-	if !gs.startup.applied(&gs.replayEnd) || !gs.state.usable(func(m *fsm.Machine) bool {
+	// A graph's file restores the links of only those vectors that are present.
+	if _, through := gs.startup.Replaying(); !through || !gs.state.usable(func(m *fsm.Machine) bool {
 		found, files = graphsOf(m)
 		gs.any.Store(m.Search().HasVectors())
 		return true

@@ -38,7 +38,7 @@ type replayStatus interface {
 	Members() []raft.Server
 	Serving() uint64
 	Raft() Figures
-	pendingEntries() bool
+	lacks(index uint64) bool
 }
 
 // Loading is a shard's progress in loading an RDB file or a snapshot, and then its log. It is safe
@@ -220,7 +220,7 @@ func (su *Startup) Replaying() (underWay, through bool) {
 	end := min(su.replayTo, f.LastIndex)
 	if f.AppliedIndex < end {
 		underWay = f.CommitIndex > f.AppliedIndex
-	} else if underWay = su.replica.pendingEntries(); !underWay {
+	} else if underWay = su.replica.lacks(end) && su.state.usable(func(*fsm.Machine) bool { return true }); !underWay {
 		su.replayed.Store(true)
 		return false, true
 	}

@@ -367,7 +367,7 @@ func (*votingReplica) Self() string           { return "a" }
 func (*votingReplica) Members() []raft.Server { return voters("a b c").Servers }
 func (*votingReplica) Serving() uint64        { return 0 }
 func (*votingReplica) Raft() Figures          { return Figures{} }
-func (*votingReplica) pendingEntries() bool   { return false }
+func (*votingReplica) lacks(uint64) bool      { return false }
 
 // newcomer is a votingReplica that is not a member yet.
 type newcomer struct{ votingReplica }

@@ -52,17 +52,16 @@ func LinkVectorSets(n VectorSetHost, dir string, loading func() bool, stop <-cha
 // shard that stays without a primary, and returns false if stop is closed.
 func awaitReplay(n VectorSetHost, loading func() bool, stop <-chan struct{}) bool {
 	const primaryTimeout = time.Minute
-	ends, lastLoading := map[uint32]time.Time{}, time.Now()
+	lastLoading := time.Now()
 	for retry.SleepOrStop(context.Background(), stop, graphInterval) {
 		if loading() {
 			lastLoading = time.Now()
 			continue
 		}
 		all := true
-		for id, g := range n.Groups() {
-			end := ends[id]
-			all = g.Startup.applied(&end) && all
-			ends[id] = end
+		for _, g := range n.Groups() {
+			_, through := g.Startup.Replaying()
+			all = all && through
 		}
 		if all || time.Since(lastLoading) > primaryTimeout {
 			return true
