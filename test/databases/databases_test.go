@@ -33,11 +33,22 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 	}
-	if err := machines.Private(harness.Prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
+	if err := machines.Private(prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
 		fmt.Println(err)
 		os.Exit(1)
 	}
 	os.Exit(m.Run())
+}
+
+// prepare builds the programs before the test loses its access to the network, which a release needs
+// for its modules.
+func prepare() (env []string, err error) {
+	if *fromRelease {
+		if _, err := harness.ReleasedAt(harness.ThirdRelease); err != nil && !errors.Is(err, harness.ErrNoHistory) {
+			return nil, err
+		}
+	}
+	return harness.Prepare()
 }
 
 // patience is how long something may take that has to happen, also on a busy machine.
