@@ -295,23 +295,29 @@ func runFaults(t *testing.T, d *deployment, programs []jobProgram) (marks [][]jo
 			t.Logf("%s has resumed after %v", slowest, took.Round(time.Second))
 		}
 	}
+	// After the timeout, the jobs that are missing count as lost.
+	awaitJobs := func(from, to []jobHistory) {
+		_ = poll.Every(t.Context(), 200*time.Millisecond, redeliveryLimit, func() error {
+			final = observe()
+			for p := range final {
+				if harmBetween(from[p], to[p], final[p]).lost > 0 {
+					return errors.New("jobs are missing")
+				}
+			}
+			return nil
+		})
+	}
 	resume()
 	marks = append(marks, observe())
-	for _, fault := range workerFaults {
+	for i, fault := range workerFaults {
 		fault.apply(t, d, resume)
 		d.settle()
 		resume()
-		marks = append(marks, observe())
-	}
-	// After the timeout, the jobs that are missing count as lost.
-	_ = poll.Every(t.Context(), time.Second, redeliveryLimit, func() error {
-		final = observe()
-		for p := range final {
-			if harmBetween(marks[0][p], marks[len(marks)-1][p], final[p]).lost > 0 {
-				return errors.New("jobs are missing")
-			}
+		if marks = append(marks, observe()); fault.planned {
+			// If the next fault hit a job that is still queued, this one would be blamed.
+			awaitJobs(marks[i], marks[i+1])
 		}
-		return nil
-	})
+	}
+	awaitJobs(marks[0], marks[len(marks)-1])
 	return marks, final
 }
