@@ -14,11 +14,14 @@ type tableParts struct {
 	values slab[Value]
 }
 
+// arenaParts is the most nodes, and the most values, that an arena has.
+const arenaParts = 8192
+
 // Reset makes the arena's memory available again. The tables in it must no longer be used.
 func (a *Arena) Reset() {
 	a.tables.reset(1024)
-	a.parts.nodes.reset(8192)
-	a.parts.values.reset(8192)
+	a.parts.nodes.reset(arenaParts)
+	a.parts.values.reset(arenaParts)
 }
 
 // slab hands out zeroed parts of a buffer, and falls back to the heap when that is used up.

@@ -36,7 +36,10 @@ type Limits struct {
 	Steps int64
 	Bytes int64 // allocated over the whole run, including garbage
 
-	// More, if set, is called once when the run has allocated First bytes. It may block. If it
+	// Live, if not zero, bounds the bytes that the run holds at one time; see collect.go.
+	Live int64
+
+	// More, if set, is called once when the run holds First bytes. It may block. If it
 	// returns false, the run ends as if it had reached Bytes.
 	First int64
 	More  func() bool
@@ -47,29 +50,55 @@ type Limits struct {
 
 // budget is what a run has left.
 type budget struct {
-	fuel     int64 // steps until the next check; code that cannot raise an error just subtracts
-	reserve  int64 // the remaining steps
-	bytes    int64
-	withheld int64 // bytes that are available only if limits.More agrees
-	limits   Limits
+	fuel    int64 // steps until the next check; code that cannot raise an error just subtracts
+	reserve int64 // the remaining steps
+	bytes   int64 // bytes until the next check
+	granted int64 // the bytes that the run will have allocated by then
+	limits  Limits
+
+	// See collect.go.
+	collectable int64 // the held bytes that are in Lua values
+	freed       int64 // the bytes that collections have found to be garbage
+	collectAt   int64 // the held bytes at which a collection becomes due, or 0
+	due         bool
 }
 
 func newBudget(l Limits) budget {
-	b := budget{reserve: l.Steps, bytes: l.Bytes, limits: l}
-	if l.More != nil && 0 < l.First && l.First < l.Bytes {
-		b.bytes, b.withheld = l.First, l.Bytes-l.First
+	b := budget{reserve: l.Steps, limits: l}
+	if l.Live > 0 && l.Live < l.Bytes {
+		b.collectAt = max(l.Live/2, 1)
+	} else {
+		b.limits.Live = l.Bytes
 	}
+	if l.More == nil || l.First >= l.Bytes {
+		b.limits.First = 0
+	}
+	b.grant()
 	return b
 }
+
+// grant lets the run allocate up to its next limit or threshold without a check.
+func (b *budget) grant() {
+	used, bytes := b.BytesUsed(), b.BytesLeft()
+	for _, threshold := range [...]int64{b.limits.First, b.collectAt} {
+		if threshold > 0 {
+			bytes = min(bytes, threshold-b.held())
+		}
+	}
+	b.bytes, b.granted = bytes, used+bytes
+}
+
+// held returns the bytes that the run has allocated, without those that are known to be garbage.
+func (b *budget) held() int64 { return b.BytesUsed() - b.freed }
 
 // StepsUsed returns the number of steps that the run has taken.
 func (b *budget) StepsUsed() int64 { return b.limits.Steps - b.reserve - b.fuel }
 
 // BytesLeft returns the number of bytes that the run may still allocate.
-func (b *budget) BytesLeft() int64 { return b.bytes + b.withheld }
+func (b *budget) BytesLeft() int64 { return min(b.limits.Bytes-b.BytesUsed(), b.limits.Live-b.held()) }
 
 // BytesUsed returns the number of bytes that the run has allocated.
-func (b *budget) BytesUsed() int64 { return b.limits.Bytes - b.BytesLeft() }
+func (b *budget) BytesUsed() int64 { return b.granted - b.bytes }
 
 // Spend charges n steps, and ends the run if that exceeds its limit.
 func (h *heap) Spend(n int64) {
@@ -89,7 +118,9 @@ func (h *heap) refuel() {
 	if stop := h.limits.Stop; stop != nil && stop.Load() {
 		h.owner.Abort(ErrStopped)
 	}
-	h.fuel = min(left, fuelRation)
+	if h.fuel = min(left, fuelRation); h.due {
+		h.fuel = 0 // Only the interpreter loop can collect, and it looks when the fuel runs out.
+	}
 	h.reserve = left - h.fuel
 }
 
@@ -101,11 +132,25 @@ func (h *heap) Allocate(n int64) {
 	h.bytes -= n
 }
 
+// AllocateValue is Allocate for memory that only Lua values will refer to, so that it is free again
+// once the script has dropped them.
+func (h *heap) AllocateValue(n int64) {
+	h.Allocate(n)
+	h.collectable += n
+}
+
 func (h *heap) requestBytes(n int64) {
-	if h.withheld > 0 && h.limits.More() {
-		h.bytes += h.withheld
+	if first := h.limits.First; first > 0 && n > first-h.held() {
+		if h.limits.First = 0; !h.limits.More() {
+			h.owner.Abort(ErrMemory)
+		}
 	}
-	if h.withheld = 0; n > h.bytes {
+	if n > h.BytesLeft() {
 		h.owner.Abort(ErrMemory)
 	}
+	if h.collectAt > 0 && n > h.collectAt-h.held() {
+		unused := max(h.fuel, 0)
+		h.collectAt, h.due, h.fuel, h.reserve = 0, true, h.fuel-unused, h.reserve+unused
+	}
+	h.grant()
 }

@@ -44,6 +44,7 @@ func CompileBytes(source string) int64 {
 // Load is Compile for a running script, which pays for it. It calls read for each piece of the
 // source, until that returns "" or the source has an error.
 func (s *State) Load(read func() string, name string) (*Proto, error) {
+	s.KeepGarbage() // The result keeps the name.
 	var source strings.Builder
 	tooLong := false
 	p, err := compile("", func() string {

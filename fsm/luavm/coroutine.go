@@ -25,6 +25,7 @@ type Coroutine struct {
 func (s *State) NewCoroutine(f *Function) *Coroutine {
 	s.Spend(errorSteps)
 	s.Allocate(coroutineBytes)
+	s.KeepGarbage() // Resume keeps the stack of its caller.
 	c := &Coroutine{parked: newThread(), status: Suspended, id: s.NewID()}
 	c.parked.stack[0], c.parked.top = f.Value(), 1
 	return c

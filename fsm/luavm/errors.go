@@ -76,8 +76,12 @@ func Try(f func()) (err *Error) {
 func (s *State) ProtectedCall(nargs int, handler func(Value) Value) *Error {
 	at, base, depth, nesting := s.top-nargs-1, s.base, len(s.frames), s.nesting
 	s.fuel -= 2
+	protected := s.protected
+	if handler == nil || depth == 0 { // The handler of xpcall hides a Lua function from collections.
+		s.protected++
+	}
 	err := Try(func() { s.Call(nargs, AllResults) })
-	if err == nil {
+	if s.protected = protected; err == nil {
 		return nil
 	}
 	if handler != nil {

@@ -19,7 +19,9 @@ func (s *State) execute(depth int) {
 		f := &s.frames[len(s.frames)-1]
 		in := s.executeSimple(f)
 		if s.fuel < 0 {
-			s.refuel()
+			if s.refuel(); s.due {
+				s.collect()
+			}
 		}
 		if in != nil {
 			s.executeGeneral(f, in)

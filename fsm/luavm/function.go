@@ -13,6 +13,7 @@ type Function struct {
 	native   Native
 	id       uint32
 	iterator iterator
+	mark     uint8 // see collect.go
 }
 
 // iterator marks the native functions that a generic for loop executes without a call.
@@ -34,13 +35,13 @@ type upvalue struct {
 
 // NewNative returns a Lua function that calls f.
 func (s *State) NewNative(f Native) *Function {
-	s.Allocate(functionBytes)
+	s.AllocateValue(functionBytes)
 	return &Function{native: f, id: s.NewID()}
 }
 
 // NewChunk returns the function that runs a compiled chunk.
 func (s *State) NewChunk(p *Proto) *Function {
-	s.Allocate(functionBytes)
+	s.AllocateValue(functionBytes)
 	return &Function{proto: p, id: s.NewID()}
 }
 
@@ -80,7 +81,7 @@ func (s *State) NewIpairsIterator() *Function {
 // newClosure instantiates a function that is defined in the function of the given frame.
 func (s *State) newClosure(p *Proto, parent *frame) *Function {
 	s.Spend(int64(2 + len(p.captures)))
-	s.Allocate(int64(functionBytes + 8*len(p.captures)))
+	s.AllocateValue(int64(functionBytes + 8*len(p.captures)))
 	f := &Function{proto: p, upvalues: make([]*upvalue, len(p.captures)), id: s.NewID()}
 	for i, c := range p.captures {
 		if c.Local {
@@ -100,7 +101,7 @@ func (s *State) capture(position int32) *upvalue {
 			return s.open[i-1]
 		}
 	}
-	s.Allocate(upvalueBytes)
+	s.AllocateValue(upvalueBytes)
 	u := &upvalue{value: &s.stack[position], position: position, id: s.NewID()}
 	s.open = slices.Insert(s.open, i, u)
 	return u

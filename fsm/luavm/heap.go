@@ -13,6 +13,9 @@ type heap struct {
 	nextID   uint32
 	firstID  uint32 // objects with a lower ID were created before this run
 	modified bool
+
+	hidesValues bool  // see KeepGarbage
+	mark        uint8 // of the objects that the last walk has reached
 }
 
 // raiser raises errors at the current position of the script.

@@ -13,10 +13,11 @@ type State struct {
 	// StringMetatable is the metatable of all strings.
 	StringMetatable *Table
 
-	running  *Coroutine // nil in the main thread
-	nesting  int        // calls that are in progress on the Go stack
-	handling int        // error handlers that are in progress
-	yielding bool
+	running   *Coroutine // nil in the main thread
+	nesting   int        // calls that are in progress on the Go stack
+	protected int        // those of them that are protected calls without hidden values
+	handling  int        // error handlers that are in progress
+	yielding  bool
 
 	tables  *slab[Table]
 	noArena Arena // never reset, so it always allocates from Go's heap
@@ -85,7 +86,7 @@ func (s *State) Begin(stage Stage, l Limits, arena *Arena) {
 		arena = &s.noArena
 	}
 	s.budget, s.tables, s.parts = newBudget(l), &arena.tables, &arena.parts
-	s.nextID, s.firstID, s.modified = uint32(stage), uint32(stage), false
+	s.nextID, s.firstID, s.modified, s.hidesValues = uint32(stage), uint32(stage), false, false
 }
 
 // End finishes a run and drops its values. It reports whether the run has changed an object of an

@@ -22,7 +22,7 @@ const (
 // NewString returns text, which the caller has just allocated, as a Lua string and charges for it.
 // If the text can be much longer than the function's input, use a Buffer instead.
 func (s *State) NewString(text string) Value {
-	s.Allocate(int64(len(text)) + stringBytes)
+	s.AllocateValue(int64(len(text)) + stringBytes)
 	s.Spend(int64(1 + len(text)/bytesPerStep))
 	return String(text)
 }
@@ -33,7 +33,7 @@ func (s *State) SetStrings(t *Table, texts [][]byte) {
 	for _, text := range texts {
 		size += len(text)
 	}
-	s.Allocate(int64(size))
+	s.AllocateValue(int64(size))
 	buf := make([]byte, 0, size)
 	for i, text := range texts {
 		buf = append(buf, text...)
@@ -105,7 +105,7 @@ func (b *Buffer) pay(length int64) {
 		b.state.Abort(ErrMemory)
 	}
 	length += min(length/4, 1<<20)
-	b.state.Allocate(length - b.paid)
+	b.state.AllocateValue(length - b.paid)
 	b.state.Spend((length - b.paid) / bytesPerStep)
 	b.paid = length
 }
@@ -157,7 +157,7 @@ func (b *Buffer) Len() int { return len(b.bytes) }
 // Finish returns the contents as a Lua string. The buffer must not be used afterwards.
 func (b *Buffer) Finish() Value {
 	s, n := b.state, len(b.bytes)
-	s.Allocate(int64(min(n, freeBuffer)) + stringBytes)
+	s.AllocateValue(int64(min(n, freeBuffer)) + stringBytes)
 	s.Spend(int64(1 + min(n, freeBuffer)/bytesPerStep))
 	if n > keptBytes/2 {
 		return ownedString(b.bytes)

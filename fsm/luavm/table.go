@@ -26,6 +26,7 @@ type Table struct {
 	first, last link // the keys that are not numbers, in insertion order
 	numberKeys  bool // the hash part may have number keys
 	readOnly    bool
+	mark        uint8 // see collect.go
 }
 
 // link is the index of a node plus one. Zero means no node.
@@ -41,7 +42,7 @@ type node struct {
 
 // NewTable returns a table with space for the given numbers of array elements and other keys.
 func (s *State) NewTable(elements, keys int) *Table {
-	s.Allocate(tableBytes)
+	s.AllocateValue(tableBytes)
 	t := &s.tables.take(1)[0]
 	t.heap, t.id = &s.heap, s.NewID()
 	if elements > 0 || keys > 0 {

@@ -121,7 +121,7 @@ func (t *Table) rehash(extra Value) {
 func (t *Table) resize(elements, keys int) {
 	s, oldArray, oldNodes, oldFirst := t.heap, t.array, t.nodes, t.first
 	keys = ceilPow2(keys)
-	s.Allocate(int64(max(elements-len(oldArray), 0))*valueBytes + int64(max(keys-len(oldNodes), 0))*nodeBytes)
+	s.AllocateValue(int64(max(elements-len(oldArray), 0))*valueBytes + int64(max(keys-len(oldNodes), 0))*nodeBytes)
 	s.Spend(int64(elements/8 + keys/2))
 	if elements != len(oldArray) {
 		t.array = s.parts.values.take(elements)

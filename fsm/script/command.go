@@ -57,7 +57,7 @@ func (b *sandbox) execute() (v luavm.Value, failed bool) {
 		return b.commandError(message), true
 	}
 	s.Spend(int64(len(reply) / commandBytesPerStep))
-	s.Allocate(int64(len(reply)))
+	s.AllocateValue(int64(len(reply)))
 	r := replyReader{b, string(reply)}
 	return r.value(), len(reply) > 0 && reply[0] == '-'
 }

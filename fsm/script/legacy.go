@@ -1,6 +1,8 @@
 package script
 
 import (
+	"cmp"
+
 	"github.com/quorate/quorate/fsm/lua"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -69,7 +71,7 @@ func legacyCall(c *Call) *lua.Call {
 	has := func(rule rules.Level) bool { return !c.Logged || c.Level.Has(rule) }
 	return &lua.Call{
 		Host: c.Host, Keys: c.Keys, Args: c.Args, Seed: c.Seed,
-		Stop: c.Stop, Steps: c.Steps, Bytes: c.Bytes, First: c.First, More: c.More,
+		Stop: c.Stop, Steps: c.Steps, Bytes: min(c.Bytes, cmp.Or(c.Live, c.Bytes)), First: c.First, More: c.More,
 		Numerals: has(rules.ScriptNumerals), Redis72: has(rules.ScriptVersion), Clock: has(rules.ScriptClock),
 		ShortNumbers: c.Level.Has(rules.ShortNumbers),
 	}

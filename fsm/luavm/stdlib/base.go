@@ -305,6 +305,7 @@ func (l *Libraries) ToString(s *luavm.State, v luavm.Value) luavm.Value {
 	}
 	if l.addresses[v] == 0 {
 		s.Allocate(64)
+		s.KeepGarbage()
 		if l.addresses == nil {
 			l.addresses = map[luavm.Value]int{}
 		}

@@ -108,7 +108,7 @@ func stringRep(s *luavm.State) int {
 	if size > luavm.MaxString {
 		s.Abort(luavm.ErrMemory)
 	}
-	s.Allocate(size)
+	s.AllocateValue(size)
 	s.Spend(size / 64)
 	return s.Return(luavm.String(strings.Repeat(text, n)))
 }

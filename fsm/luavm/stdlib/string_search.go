@@ -44,21 +44,24 @@ func findPlain(s *luavm.State, subject, text string, from int) int {
 }
 
 func stringGmatch(s *luavm.State) int {
-	subject, pattern := s.CheckString(1), luavm.CString(s.CheckString(2))
-	s.SpendBytes(len(pattern))
-	s.Allocate(64)
+	givenSubject, givenPattern := s.CheckString(1), luavm.CString(s.CheckString(2))
+	s.SpendBytes(len(givenPattern))
+	s.AllocateValue(64)
+	var subject, pattern *luavm.Value
 	next, id := 0, s.NewID()
-	return s.Return(s.NewNative(func(s *luavm.State) int {
+	iterator := s.NewNative(func(s *luavm.State) int {
 		s.Modify(id)
-		m := matcher{state: s, subject: subject, pattern: pattern}
-		for start := next; start <= len(subject); start++ {
+		m := matcher{state: s, subject: subject.Str(), pattern: pattern.Str()}
+		for start := next; start <= len(m.subject); start++ {
 			if end := m.matchAt(start); end >= 0 {
 				next = max(end, start+1)
 				return m.pushResults(start, end)
 			}
 		}
 		return 0
-	}).Value())
+	})
+	subject, pattern = iterator.Keep(luavm.String(givenSubject)), iterator.Keep(luavm.String(givenPattern))
+	return s.Return(iterator.Value())
 }
 
 func stringGsub(s *luavm.State) int {
