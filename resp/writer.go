@@ -86,6 +86,9 @@ func (w *Writer) grows(n int) bool {
 	return false
 }
 
+// drops reports whether a short element must be left out. A reply can consist of millions of them.
+func (w *Writer) drops() bool { return w.Discard || len(w.Buf) >= asking-32 && !w.grows(0) }
+
 // Refuse puts an error in the place of all since the mark, for which there is no room.
 func (w *Writer) Refuse(mark int, msg string) {
 	if w.Buf = w.Buf[:mark]; mark < cap(w.Buf)/2 { // Copy only if that frees more than it copies.
@@ -129,7 +132,7 @@ func (w *Writer) Error(msg string) {
 
 // Int appends an integer.
 func (w *Writer) Int(n int64) {
-	if w.Discard {
+	if w.drops() {
 		return
 	}
 	w.Buf = redcon.AppendInt(w.Buf, n)
@@ -198,7 +201,7 @@ func (w *Writer) Null() { w.null("$-1\r\n") }
 func (w *Writer) NullArray() { w.null("*-1\r\n") }
 
 func (w *Writer) null(resp2 string) {
-	if w.Discard {
+	if w.drops() {
 		return
 	}
 	if w.Proto >= 3 {
@@ -238,7 +241,7 @@ func (w *Writer) Push(n int) {
 }
 
 func (w *Writer) header(kind byte, n int) {
-	if w.Discard {
+	if w.drops() {
 		return
 	}
 	w.Buf = append(w.Buf, kind)

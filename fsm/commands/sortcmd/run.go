@@ -134,7 +134,7 @@ func (c sorter) replyElements(q *sortQuery, s *sortBuffer, limit int) {
 			c.Error(call.ErrReplyLimit)        // See call.ReadCall.ReplyRepeated.
 			return false
 		}
-		return true
+		return !c.Full
 	})
 }
 
