@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/process"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
 )
@@ -82,8 +82,12 @@ func infoMemory(a *Admin, s *transport.Session, f *fields) {
 	f.add("allocator_allocated", m.allocated)
 	f.add("allocator_active", m.active)
 	f.add("allocator_resident", m.resident)
-	f.add("total_system_memory", process.MachineMemory())
-	f.add("total_system_memory_human", human(process.MachineMemory()))
+	f.add("total_system_memory", headroom.MachineMemory())
+	f.add("total_system_memory_human", human(headroom.MachineMemory()))
+	processLimit, source := headroom.Limit()
+	f.add("process_memory_limit", processLimit)          // the lowest memory limit of the process, in bytes
+	f.add("process_memory_limit_source", string(source)) // where that limit comes from: machine, cgroup, ulimit or config
+	f.add("process_memory_free", headroom.Left())        // bytes that the process can still allocate, including its reserve
 	// Interpreters come and go with the scripts that run: no memory is theirs.
 	f.add("used_memory_lua", 0)
 	f.add("used_memory_vm_eval", 0)

@@ -55,7 +55,7 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("expired_time_cap_reached_count", 0) // expired keys are deleted by the entries of the log
 	f.add("expire_cycle_cpu_milliseconds", 0)
 	f.add("evicted_keys", evicted)
-	f.add("evicted_clients", 0)
+	f.add("evicted_clients", st.Evicted)
 	f.add("total_eviction_exceeded_time", exceeded.Milliseconds())
 	f.add("current_eviction_exceeded_time", current.Milliseconds())
 	f.add("keyspace_hits", hits)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/process"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/slab"
 	"github.com/quorate/quorate/internal/vector"
 	"github.com/quorate/quorate/resp"
@@ -70,7 +70,7 @@ func (a *Admin) memoryMallocStats(s *transport.Session, _ [][]byte) {
 }
 
 func (a *Admin) memoryDoctor(s *transport.Session, _ [][]byte) {
-	used, rss, all := a.allocator().allocated, residentBytes(), process.MachineMemory()
+	used, rss, all := a.allocator().allocated, residentBytes(), headroom.MachineMemory()
 	text := fmt.Sprintf("%s in use and %s resident, of the machine's %s.", human(used), human(rss), human(all))
 	switch {
 	case all > 0 && rss > all/10*8:

@@ -32,8 +32,8 @@ var nodeDirectives = []string{
 	"dir", "dbfilename", "appendonly", "aof-load-truncated", "auto-aof-rewrite-percentage", "auto-aof-rewrite-min-size",
 	// What it may omit when it imports data.
 	"quorate-skip-unsupported",
-	// The machine's limits: file descriptors, disk space and the OOM killer.
-	"maxclients", "quorate-min-free-bytes", "oom-score-adj", "oom-score-adj-values",
+	// The machine's limits: file descriptors, memory, disk space and the OOM killer.
+	"maxclients", "quorate-memory-limit", "quorate-min-free-bytes", "oom-score-adj", "oom-score-adj-values",
 	// The CPU time and memory that a script may use while the node is the primary.
 	"quorate-script-steps", "quorate-script-memory",
 	// Its process and its log.

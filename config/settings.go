@@ -120,6 +120,8 @@ type Settings struct {
 
 	// Memory.
 	MaxMemory         int64 // bytes
+	MaxMemoryClients  int64 // bytes, or a percentage of MaxMemory if it is negative
+	MemoryLimit       int64 // bytes, for the whole process
 	MaxMemoryPolicy   string
 	MaxMemorySamples  int64
 	MaxMemoryTenacity int64 // 0 to 100

@@ -390,8 +390,8 @@ var table = []directive{
 		value: memory(16<<20, maxInt64, func(s *Settings) *int64 { return &s.ScriptMemory }),
 		doc: "The total number of bytes that a script may allocate during one run, at least `16mb`. " +
 			"Memory that the script no longer uses still counts. A script that exceeds the limit " +
-			"fails at the same point on every replica. If the process has a memory limit, a script " +
-			"[may get less](lua.md#limits).\n" +
+			"fails at the same point on every replica. The free memory also limits " +
+			"[what a script holds](lua.md#limits).\n" +
 			"Raise the limit for scripts that process large values. The value on the shard's primary " +
 			"applies, so use the same value on all nodes."},
 	{name: "quorate-once-ttl", def: "600",
@@ -440,6 +440,14 @@ var table = []directive{
 		doc: "How recently a replica must have responded to count toward `min-replicas-to-write`, in " +
 			"seconds. 0 disables the check.",
 		differs: "One second is added to the value, because the primary polls once per second."},
+	{name: "maxmemory-clients", def: "0",
+		value: memoryOrPercent(func(s *Settings) *int64 { return &s.MaxMemoryClients }),
+		doc: "The memory that all clients of a node may hold together, in bytes or as a percentage of " +
+			"`maxmemory`, such as `5%`. 0 means no limit, and a limit below `128kb` counts as that. " +
+			"Above the limit, the node disconnects the clients that hold the most, and counts them in " +
+			"`evicted_clients`. Replicas and clients with `CLIENT NO-EVICT ON` are exempt.",
+		differs: "A client that does not read its replies holds little memory, because its further " +
+			"commands wait. The memory of clients never counts toward `maxmemory`."},
 	{name: "maxmemory-samples", def: "5",
 		value: integer(1, maxInt, func(s *Settings) *int64 { return &s.MaxMemorySamples }),
 		doc:   "The number of keys sampled to choose one for eviction."},

@@ -1,10 +1,7 @@
 package config
 
 import (
-	"errors"
 	"math"
-	"strconv"
-	"strings"
 )
 
 // inertBool is a shape of directives that nothing reads, as are those below.
@@ -22,35 +19,6 @@ func inertInt(name string, min, max int64) value {
 func inertMemory(name string) value {
 	return inert{name: name, parse: canonicalInt(memoryParser(0, math.MaxInt64))}
 }
-
-// inertPercent is a number of bytes or, with a percent sign, a share of maxmemory.
-func inertPercent(name string) value {
-	bytes := canonicalInt(memoryParser(0, math.MaxInt64))
-	return inert{name: name, parse: func(arg string) (string, error) {
-		number, percent := strings.CutSuffix(arg, "%")
-		if !percent {
-			n, err := bytes(arg)
-			if errors.Is(err, errNotMemory) {
-				err = errNotPercent
-			}
-			return n, err
-		}
-		n, err := strconv.ParseUint(number, 10, 63)
-		if err != nil {
-			return "", errNotPercent
-		}
-		if n > 100 {
-			return "", errAboveAll
-		}
-		return strconv.FormatUint(n, 10) + "%", nil
-	}}
-}
-
-// Error texts of Redis 7.0 for sizes that may be percentages.
-var (
-	errNotPercent = errors.New("argument must be a memory or percent value")
-	errAboveAll   = errors.New("percentage argument must be less or equal to 100")
-)
 
 func canonicalInt(parse func(string) (int64, error)) func(string) (string, error) {
 	return func(arg string) (string, error) {
@@ -109,9 +77,6 @@ var inertTable = []directive{
 		doc: "No effect: payloads are always fully validated."},
 
 	// Memory limits.
-	{name: "maxmemory-clients", def: "0", flags: cosmetic, value: inertPercent("maxmemory-clients"),
-		doc: "No effect: use the per-client limits `client-query-buffer-limit` and " +
-			"`client-output-buffer-limit`."},
 	{name: "replica-ignore-maxmemory", aliases: []string{"slave-ignore-maxmemory"}, def: "yes", flags: cosmetic, value: inertBool("replica-ignore-maxmemory"),
 		doc: "No effect: only the primary of a shard evicts keys."},
 	{name: "lazyfree-lazy-eviction", def: "no", flags: cosmetic, value: inertBool("lazyfree-lazy-eviction"),

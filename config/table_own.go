@@ -194,6 +194,11 @@ var ownTable = []directive{
 		doc: "How long a disk sync may hang before the process exits, in milliseconds. Raise it if " +
 			"healthy disks can stall for longer than this. 0 disables the watchdog. From feature level 8, " +
 			"a primary with a hung disk [resigns](failover.md) regardless of this directive."},
+	{name: "quorate-memory-limit", def: "0",
+		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MemoryLimit }),
+		doc: "A [memory limit](install.md#memory) for the whole process, in bytes. The lowest of this, the " +
+			"container's limit and the machine's memory applies, and 0 leaves only the others. Use it if " +
+			"several servers share a machine. A limit below `128mb` counts as that."},
 	{name: "quorate-min-free-bytes", def: "64mb",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MinFreeSize }),
 		doc: "The free space to reserve on the data directory's disk, in bytes. 0 reserves nothing. " +

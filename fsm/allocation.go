@@ -65,8 +65,13 @@ func (m *Machine) Needs(op *Op) int64 {
 }
 
 func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
+	if m.level < cmd.EstimatedFrom {
+		return 0
+	}
 	if cmd.Allocates != nil && (cmd.MayNeed == nil || cmd.MayNeed(args)) {
-		return cmd.Allocates(&m.probe(db, args, now).ReadCall, cmd)
+		p := m.borrowProbe(db, args, now)
+		defer p.release()
+		return cmd.Allocates(&p.ReadCall, cmd)
 	}
 	return m.scriptPrice(cmd, args, db, now)
 }
@@ -78,7 +83,31 @@ func (m *Machine) scriptPrice(cmd *Command, args [][]byte, db int, now int64) in
 	if cmd.MayNeed != nil && !cmd.MayNeed(args) {
 		return 0
 	}
-	return cmd.Needs(&m.probe(db, args, now).ReadCall, cmd)
+	p := m.borrowProbe(db, args, now)
+	defer p.release()
+	return cmd.Needs(&p.ReadCall, cmd)
+}
+
+// StoredBytes estimates by how much the arguments of a write can make the data grow. A short
+// element takes far more than its length, for its place in a table and an index.
+func (o *Op) StoredBytes() (bytes int64) {
+	perArgument := int64(96)
+	if o.Cmd != nil {
+		perArgument = max(perArgument, o.Cmd.ElementBytes)
+	}
+	for _, arg := range o.Args {
+		bytes += int64(len(arg)) + perArgument
+	}
+	for i := range o.Tx {
+		bytes += o.Tx[i].StoredBytes()
+	}
+	return bytes
+}
+
+// HasDemand reports whether Machine.Demand or Machine.WriteBackBytes can be above zero for o.
+func (o *Op) HasDemand() (found bool) {
+	o.eachCommand(func(op *Op) { found = found || op.declaresNeeds() })
+	return found || o.Borrowed != nil
 }
 
 // Demand returns how many bytes the commands of op need in the current state: what all its writes
@@ -101,7 +130,9 @@ func (m *Machine) rewrites(cmd *Command, args [][]byte, db int) int64 {
 	if cmd.Rewrites == nil || !cmd.ArityOK(len(args)) {
 		return 0
 	}
-	return cmd.Rewrites(&m.probe(db, args, m.now).ReadCall)
+	p := m.borrowProbe(db, args, m.now)
+	defer p.release()
+	return cmd.Rewrites(&p.ReadCall)
 }
 
 // Unaffordable replaces operation i, for which the process lacks memory, with an error reply.
@@ -119,16 +150,26 @@ func (u *Unit) Unaffordable(i int) {
 // largeAllocation is the size in bytes from which the process is asked for memory in advance.
 const largeAllocation = 4 << 20
 
-// memoryIsLimited reports whether Options.Room can refuse anything now.
-func (m *Machine) memoryIsLimited() bool { return m.room != nil && (m.limited == nil || m.limited()) }
-
 // lacksRoom reports whether the process lacks the memory that a read needs.
 func (m *Machine) lacksRoom(op *Op) bool {
-	if !m.memoryIsLimited() {
+	if m.room == nil {
 		return false
 	}
 	n := m.Demand(op)
 	return n >= knob.LargeAllocation.Of64(largeAllocation) && !m.room(n)
+}
+
+// MayHold serves ReadCall.Hold.
+func (h callHost) MayHold(bytes, total int64) bool {
+	m := h.f.m
+	if h.f.Unlogged {
+		return m.room == nil || m.room(bytes)
+	}
+	if m.runs.Has(rules.CountedMemory) && !m.allows(total) {
+		return false
+	}
+	m.collectIfShort(bytes)
+	return true
 }
 
 // collectIfShort waits for a garbage collection if the process is short of memory, or would be

@@ -12,7 +12,7 @@ import (
 // memory.
 //
 // The primary's check of Machine.Demand sees neither the commands of a script, nor what earlier
-// commands of the entry do to a key. Under a memory limit, it therefore also logs its free memory:
+// commands of the entry do to a key. It therefore also logs its free memory:
 //
 //	#allowance <bytes>
 //
@@ -116,7 +116,7 @@ func (m *Machine) disallowsRead(op *Op) bool {
 // or refuses it. variant is the form of cmd that runs. inTx means that it is a step of a transaction.
 func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) {
 	s := m.savepoint
-	if m.allowance > 0 || m.memoryIsLimited() {
+	if m.allowance > 0 || m.room != nil {
 		op, rewritten := Op{Cmd: cmd, Args: c.Args, DB: c.DB}, m.rewrites(cmd, c.Args, c.DB)
 		needed, refused := rewritten, false
 		if Wraps(cmd) {

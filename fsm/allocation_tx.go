@@ -79,7 +79,7 @@ func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 	(&Op{Tx: steps}).eachWrite(func(op *Op) {
 		keys, sees := 0, 0
 		op.commandUses(seesValue, func(_ int, key []byte, _ Use) { keys, sees = keys+1, max(sees, earlier[string(key)]) })
-		if op.declaresNeeds() {
+		if op.declaresNeeds() && m.level >= op.Cmd.EstimatedFrom {
 			// The needs of SETBIT and the like come from their arguments, and repeating them adds none.
 			copies := keys > 1 || op.Cmd.Rewrites != nil
 			dependent = dependent || anyKey || sees == moved || sees == changed && copies || op.looksUp() && len(earlier) > 0

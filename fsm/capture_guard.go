@@ -30,7 +30,7 @@ func (c *frame) mayRun(cmd *Command) bool {
 func (c *frame) readIfAllowed(cmd *Command) {
 	if c.as == nil || c.mayRun(cmd) {
 		var needed int64
-		if cmd.HasEstimate() && c.m.memoryIsLimited() {
+		if cmd.HasEstimate() && c.m.room != nil {
 			needed = c.m.needs(cmd, c.Args, c.DB, c.m.now)
 		}
 		if end := c.m.awaitMemory(needed); end != nil {

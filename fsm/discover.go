@@ -54,16 +54,19 @@ var ErrKilled = errors.New(killedPrefix)
 // returns the keys found so far together with that error. o are the options of the node's shards.
 func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	limit := o.Memory.Load()
-	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room, Limited: o.Limited,
+	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room, Spare: o.Spare,
 		ScriptRoom: o.ScriptRoom, Collect: o.Collect, Begin: o.Begin})
-	// Under a memory limit, dry runs wait for each other. Giving each less memory instead could end
-	// it early, and it would miss keys.
+	// Dry runs wait for each other. Giving each less memory instead could end it early, and it
+	// would miss keys.
 	if !run.Exclusive && m.admitScript(&m.running.DryRuns) {
 		defer m.running.DryRuns.Leave()
 	}
 	defer m.Drop()
 	m.level, m.runs, m.now, m.entryNames = run.Level, run.Level, run.Now, o.Names
-	m.budget = scriptBudget{limit.ScriptSteps, limit.ScriptBytes}
+	m.budget = scriptBudget{steps: limit.ScriptSteps, bytes: limit.ScriptBytes}
+	if o.ScriptRoom != nil {
+		m.budget.live = o.ScriptRoom()
+	}
 	m.setClock()
 	d := &dryRun{source: run.Source, existed: map[int]int{}}
 	steps := run.Step.Tx

@@ -35,6 +35,11 @@ type feed struct {
 	whole   bool   // Effects.Whole
 	brief   bool   // See KeepEffectsBrief.
 
+	// spare reports whether the process has that many bytes. If the effects of an entry do not fit,
+	// they are dropped (overflowed), and the consumers start again from a snapshot.
+	spare      func(bytes int64) bool
+	overflowed bool
+
 	required requirements // Effects.Required
 	args     [][]byte     // A reused copy of an effect, which keeps the caller's slice on its stack.
 
@@ -56,7 +61,7 @@ func (m *Machine) Record(on bool, db int) {
 		m.feed = nil
 	case m.feed == nil || m.feed.mute:
 		x := exports{m}
-		m.feed = &feed{db: db, restricted: x.restricted, withhold: x.withhold, translate: x.translate}
+		m.feed = &feed{db: db, spare: m.hasSpare, restricted: x.restricted, withhold: x.withhold, translate: x.translate}
 	default:
 		m.feed.db = db
 	}
@@ -87,6 +92,9 @@ func (e *Effects) Behind(db int) []byte {
 func (m *Machine) TakeEffects() (e Effects) {
 	if f := m.feed; f != nil && !f.mute {
 		e = Effects{Commands: f.out, DB: f.db, Moved: f.moved, Whole: f.whole, Required: f.required}
+		if f.overflowed {
+			e, f.db, f.overflowed = Effects{DB: -1, Moved: true}, -1, false
+		}
 		for _, r := range e.Required {
 			if r.FieldExpiry {
 				e.Timed = []byte(r.Key)
@@ -131,6 +139,15 @@ func (f *feed) write(db int, args ...[]byte) {
 
 // append is write for an effect whose requirement the caller records.
 func (f *feed) append(db int, args [][]byte) {
+	const framing = 16
+	size := 4 * framing
+	for _, a := range args {
+		size += len(a) + framing
+	}
+	if !f.grow(&f.step, size) {
+		f.effects++
+		return
+	}
 	if db != f.db {
 		if f.effects == 0 {
 			f.out = appendSelect(f.out, db) // The SELECT precedes the operation's MULTI.
@@ -146,17 +163,32 @@ func (f *feed) append(db int, args [][]byte) {
 	f.effects++
 }
 
+// grow makes space for n more bytes in a buffer. It returns false if the feed has overflowed.
+func (f *feed) grow(buf *[]byte, n int) bool {
+	size := len(*buf) + n
+	if size > cap(*buf) && size >= knob.LargeAllocation.Of(largeAllocation)/4 && !f.overflowed {
+		// The effects will be in the new buffer, in out, and in the buffer of a consumer.
+		if size += size / 4; f.spare(3 * int64(size)) {
+			*buf = append(make([]byte, 0, size), *buf...)
+		} else {
+			f.out, f.step, f.overflowed = nil, nil, true
+		}
+	}
+	return !f.overflowed
+}
+
 // end completes the running operation, and moves its effects to out.
 func (f *feed) end() {
 	if f.ends != nil {
 		f.ends()
 	}
-	if f.effects > 1 {
-		f.out = append(f.out, "*1\r\n$5\r\nMULTI\r\n"...)
-	}
-	f.out = append(f.out, f.step...)
-	if f.effects > 1 {
-		f.out = append(f.out, "*1\r\n$4\r\nEXEC\r\n"...)
+	const multi, exec = "*1\r\n$5\r\nMULTI\r\n", "*1\r\n$4\r\nEXEC\r\n"
+	switch {
+	case f.effects == 0 || !f.grow(&f.out, len(multi)+len(f.step)+len(exec)):
+	case f.effects == 1:
+		f.out = append(f.out, f.step...)
+	default:
+		f.out = append(append(append(f.out, multi...), f.step...), exec...)
 	}
 	f.step, f.effects = f.step[:0], 0
 	if cap(f.step) > knob.KeptBuffer.Of(keepFeed) {
@@ -166,7 +198,9 @@ func (f *feed) end() {
 
 // back discards the effects that the running operation has added since the copy old was made.
 func (f *feed) back(old *feed) {
-	f.out, f.step = f.out[:len(old.out)], f.step[:len(old.step)]
+	if !f.overflowed {
+		f.out, f.step = f.out[:len(old.out)], f.step[:len(old.step)]
+	}
 	f.effects, f.db, f.moved, f.whole, f.required = old.effects, old.db, old.moved, old.whole, old.required
 }
 

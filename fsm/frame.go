@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"sync"
+
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/resp"
 )
@@ -68,14 +70,30 @@ func (f *frame) bindWithin(outer *frame, db int, args [][]byte, reply *resp.Writ
 // command, as the hooks of a Command do that estimate its memory (Needs) or the bytes that it
 // changes (Ranges).
 func (m *Machine) probe(db int, args [][]byte, now int64) *frame {
-	p := new(struct { // One allocation holds both.
-		frame frame
-		reply resp.Writer
-	})
+	return &m.borrowProbe(db, args, now).frame
+}
+
+// A probeFrame holds a probe and its writer in one allocation.
+type probeFrame struct {
+	frame
+	reply resp.Writer
+}
+
+// probes holds only zeroed frames, so their reuse cannot affect a result.
+var probes = sync.Pool{New: func() any { return new(probeFrame) }}
+
+// borrowProbe is probe for frequent callers, which release the result.
+func (m *Machine) borrowProbe(db int, args [][]byte, now int64) *probeFrame {
+	p := probes.Get().(*probeFrame)
 	p.reply.Discard = true
-	p.frame.bind(m, now, &p.reply)
-	p.frame.DB, p.frame.Args = db, args
-	return &p.frame
+	p.bind(m, now, &p.reply)
+	p.DB, p.Args = db, args
+	return p
+}
+
+func (p *probeFrame) release() {
+	*p = probeFrame{}
+	probes.Put(p)
 }
 
 // begin makes op the frame's command.

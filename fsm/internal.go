@@ -38,6 +38,7 @@ var internalCommands = []*Command{
 	seenCommand,
 	ceilingCommand,
 	allowanceCommand,
+	liveCommand,
 	clockCommand,
 	leaseClockCommand,
 	capturesCommand,

@@ -149,7 +149,6 @@ type processState struct {
 	memory     *Memory
 	share      func(l MemoryLimit, used, growth int64) MemoryLimit
 	room       func(int64) bool
-	limited    func() bool
 	scriptRoom func() int64
 	collect    func(needed int64)
 	beginStep  func(needed int64) (end func())
@@ -175,8 +174,8 @@ func newProcessState(o *Options) processState {
 	p := processState{
 		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{}, receipts: &Receipts{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
-		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room, limited: o.Limited,
-		snapshots: snapshotGuard{spare: o.Spare, limited: o.Limited}, scriptRoom: o.ScriptRoom, collect: o.Collect, beginStep: o.Begin,
+		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room,
+		snapshots: snapshotGuard{spare: o.Spare}, scriptRoom: o.ScriptRoom, collect: o.Collect, beginStep: o.Begin,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
 		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
 		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
@@ -250,7 +249,7 @@ type Options struct {
 	// Room reports whether the process can allocate the given number of bytes, and collects garbage
 	// first if necessary. Nil means that it always can. Committed commands run regardless.
 	Room func(bytes int64) bool
-	// Limited reports whether the process has a memory limit now. If it is nil, Room is always asked.
+	// Limited has no effect, because every process has a memory limit.
 	Limited func() bool
 	// Spare returns the memory that open snapshots may still take after the given number of bytes.
 	// It is negative if those do not fit even after a garbage collection. Nil means no limit.

@@ -245,7 +245,7 @@ func (c *frame) readOnly(cmd *Command, u *Unit) {
 		c.holder().keep(a.notify)
 	}
 	if u.Stale {
-		c.m.brought.add(c.m.memoryIsLimited(), evalShare, a.loads.order...)
+		c.m.brought.add(c.m.broughtLimit(evalShare), a.loads.order...)
 		return
 	}
 	u.loads = append(u.loads, a.load(c.m.level)...)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"math"
 	"sync"
 
 	"github.com/quorate/quorate/fsm/script"
@@ -16,19 +17,26 @@ type BroughtScripts struct {
 	cache scriptCache
 }
 
-// evalShare and loadShare limit how far EVAL and SCRIPT LOAD may fill the cache under a memory limit,
-// in multiples of ordinaryFootprint. That footprint is enough for the scripts of an ordinary
-// application. EVAL gets less because it also works without the cache.
+// evalShare and loadShare limit how far EVAL and SCRIPT LOAD may fill the cache. EVAL gets less
+// because it also works without the cache.
 const evalShare, loadShare = 1, 2
 
-// add caches scripts in order, and returns false at the first one that does not fit. limited means
-// that the process has a memory limit. share is evalShare or loadShare.
-func (b *BroughtScripts) add(limited bool, share int64, scripts ...*script.Script) bool {
+// broughtLimit returns the footprint up to which the cache may be filled. It is enough for the
+// scripts of an ordinary application, and grows with the free memory.
+func (m *Machine) broughtLimit(share int64) int64 {
+	if m.scriptRoom == nil {
+		return math.MaxInt64
+	}
+	return share * max(m.scriptRoom()/4, ordinaryFootprint)
+}
+
+// add caches scripts in order, and returns false at the first one that does not fit the limit.
+func (b *BroughtScripts) add(limit int64, scripts ...*script.Script) bool {
 	defer panics.Exit() // Reads call this, and could not undo a partial change.
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, s := range scripts {
-		if limited && b.cache.footprintWith(s) > share*ordinaryFootprint || !b.cache.add(s) {
+		if b.cache.footprintWith(s) > limit || !b.cache.add(s) {
 			return false
 		}
 	}
@@ -53,7 +61,7 @@ func scriptLoadHere(c *frame) {
 	if s == nil {
 		return
 	}
-	if !known && !c.m.brought.add(c.m.memoryIsLimited(), loadShare, s) {
+	if !known && !c.m.brought.add(c.m.broughtLimit(loadShare), s) {
 		c.Error(errScriptsFull)
 		return
 	}

@@ -23,19 +23,20 @@ type scriptHost struct {
 	read  *frame // of the command that runs the script
 	write *frame // the same, if it is a write
 
-	readOnly  bool // writes are refused although the command could do them
-	crossSlot bool // keys of several slots are allowed in cluster mode
-	full      bool // what may need memory is refused, unless the script wrote before
-	wrote     bool
-	sawAccess bool // It is logged, and has called OBJECT IDLETIME or FREQ; see script_access_times.go.
-	slot      int  // of the keys so far in cluster mode; -1: none
-	db        int
-	reply     resp.Writer
-	call      frame // of the command that runs
-	left      int64 // bytes that the script may still allocate
-	owed      int64 // the call.Env.Work of the previous command
-	micros    int64 // what TIME replies; 0 until the script calls it
-	script    script.Call
+	readOnly   bool // writes are refused although the command could do them
+	crossSlot  bool // keys of several slots are allowed in cluster mode
+	full       bool // what may need memory is refused, unless the script wrote before
+	wrote      bool
+	sawAccess  bool // It is logged, and has called OBJECT IDLETIME or FREQ; see script_access_times.go.
+	slot       int  // of the keys so far in cluster mode; -1: none
+	db         int
+	reply      resp.Writer
+	call       frame // of the command that runs
+	left       int64 // bytes that the script may still allocate
+	usedBefore int64 // Keyspace.Used before its first write
+	owed       int64 // the call.Env.Work of the previous command
+	micros     int64 // what TIME replies; 0 until the script calls it
+	script     script.Call
 
 	// Of the command that is about to run.
 	cmd     *Command
@@ -199,6 +200,20 @@ func (h *scriptHost) lacksMemory(op *Op) bool {
 	return h.read.m.lacksRoom(op)
 }
 
+// outgrows reports whether a command may add data, and the script has added all that its entry
+// allows. It leaves a quarter of the allowance for the script's own values.
+func (h *scriptHost) outgrows(cmd *Command) bool {
+	m := h.read.m
+	if h.write == nil || !m.runs.Has(rules.CountedMemory) {
+		return false
+	}
+	if !h.wrote {
+		h.usedBefore = m.ks.Used()
+	}
+	added := max(m.ks.Used()-h.usedBefore, 0)
+	return (cmd.Flags.Has(command.DenyOOM) || cmd.Grows) && !m.allowsAfter(added/3, added)
+}
+
 // affords reports whether the script may allocate as much as its reply needs. It is asked only when the room for replies has to grow, and so
 // not at the same length on all replicas: it says no only where the script fails on all of them when it gets the reply.
 func (h *scriptHost) affords(bytes int64) bool {
@@ -301,7 +316,7 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if d := h.read.m.Scripting.dryRun; d != nil && !d.load(h.read.m, cmd, args, h.db) {
 		return nil, script.Abandon
 	}
-	if cmd.HasEstimate() && h.lacksMemory(&Op{Cmd: cmd, Args: args, DB: h.db}) {
+	if cmd.HasEstimate() && h.lacksMemory(&Op{Cmd: cmd, Args: args, DB: h.db}) || h.outgrows(cmd) {
 		return nil, "-" + errNoMemory
 	}
 	h.wrote = h.wrote || cmd.Write != nil

@@ -13,7 +13,7 @@ import (
 // memory budget that the primary logs with the entry. An allowance of 0 means that there is no
 // limit. A write that another server or shard has already committed is exempt (cannotRefuse).
 //
-// Under a memory limit, loaded scripts and libraries count like data. EVAL works without the cache, so
+// Loaded scripts and libraries count like data. EVAL works without the cache, so
 // it uses only a small part of the free memory. Evicting scripts instead would break clients that rely on
 // EVALSHA in a transaction, and replicas do not know which ones reads have used.
 
@@ -77,23 +77,23 @@ func (m *Machine) compileIfAffordable(bytes int64, logged bool, compile func() e
 	if end := m.awaitMemory(bytes); end != nil {
 		defer end()
 	}
-	if !logged && m.memoryIsLimited() && !m.room(bytes) {
+	if !logged && m.room != nil && !m.room(bytes) {
 		return errors.New(errNoMemory)
 	}
 	return compile()
 }
 
-// admitScript limits how many unlogged scripts run at once under a memory limit. gate is a
-// semaphore, sized so that scripts of smallestScript bytes each take at most half of the free
-// memory (scriptRoom is a quarter). admitScript acquires it and returns true, or returns false at
-// once if there is no limit.
+// admitScript limits how many unlogged scripts run at once. gate is a semaphore, sized so that
+// scripts of smallScript bytes each take at most half of the free memory (scriptRoom is a quarter).
+// admitScript acquires it and returns true, or returns false at once if the machine has no meter.
 func (m *Machine) admitScript(gate *local.Gate) bool {
-	if m.scriptRoom == nil || !m.memoryIsLimited() {
+	if m.scriptRoom == nil {
 		return false
 	}
 	// A node has two gates, for reads and for dry runs, and local.Running can track 64 scripts.
 	const fewest, most = 2, 32
-	gate.Enter(int(min(max(m.scriptRoom()/(smallestScript/2), fewest), most)))
+	room := m.scriptRoom()
+	gate.Enter(int(min(max(2*room/smallScript(room), fewest), most)))
 	return true
 }
 

@@ -17,7 +17,7 @@ func TestLogIgnoresLocalScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := newPair(t, Options{})
-	p.follower.brought.add(false, loadShare, s)
+	p.follower.brought.add(p.follower.broughtLimit(loadShare), s)
 	if got := p.doWords("EVALSHA " + s.SHA + " 1 k"); !strings.HasPrefix(got, "-NOSCRIPT") {
 		t.Errorf("EVALSHA replies %q", got)
 	}

@@ -33,18 +33,14 @@ const (
 
 // A snapshotGuard is what a machine tells its open snapshots about memory. spare returns the memory
 // that would be left for snapshots after the given number of bytes, which is negative if those do
-// not fit even after a garbage collection. limited reports whether the process has a memory limit.
+// not fit even after a garbage collection.
 type snapshotGuard struct {
 	spare     func(int64) int64 // See Options.
-	limited   func() bool
-	entries   uint64   // Counts the applied entries.
-	places    int64    // Command.Scatter of the latest write in this entry, or 0.
-	rewritten int64    // Command.Rewrites of that write.
-	aborted   []func() // These remove the hooks of aborted snapshots.
+	entries   uint64            // Counts the applied entries.
+	places    int64             // Command.Scatter of the latest write in this entry, or 0.
+	rewritten int64             // Command.Rewrites of that write.
+	aborted   []func()          // These remove the hooks of aborted snapshots.
 }
-
-// isLimited reports whether snapshots must ask for memory.
-func (g *snapshotGuard) isLimited() bool { return g.spare != nil && (g.limited == nil || g.limited()) }
 
 // beginWrite records what prepareWrite needs to know about the next command, because the keyspace's
 // hook does not pass it on: at how many places it may change a value, by default one for each
@@ -79,7 +75,7 @@ type snapshotMemory struct {
 // affords reports whether the snapshot may take that many more bytes. It asks for the spare memory
 // once in each log entry, and again whenever the allowance is used up.
 func (s *Snapshot) affords(bytes int) bool {
-	if s.allowance -= int64(bytes); s.allowance >= 0 && s.askedAt == s.guard.entries || !s.guard.isLimited() {
+	if s.allowance -= int64(bytes); s.allowance >= 0 && s.askedAt == s.guard.entries || s.guard.spare == nil {
 		return true
 	}
 	left := s.guard.spare(int64(bytes))
@@ -93,7 +89,7 @@ func (s *Snapshot) affords(bytes int) bool {
 // because the keyspace is not compacted until the snapshot ends.
 func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) bool {
 	borrowed := s.borrows(w.Value)
-	if !s.guard.isLimited() && !borrowed {
+	if s.guard.spare == nil && !borrowed {
 		return true
 	}
 	// A command that rebuilds a value has done so before this call, so it is too late to make space

@@ -431,6 +431,13 @@ const (
 
 	// RetiresReplaced lists a member as removed when a new node takes its address.
 	RetiresReplaced Level = 9
+
+	// LiveScriptMemory compares the free memory with what a script holds, without its garbage.
+	LiveScriptMemory Level = 9
+
+	// CountedMemory compares more with the allowance of an entry, such as parsed JSON documents and
+	// the rows that reads of scripts collect.
+	CountedMemory Level = 9
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.
@@ -447,7 +454,7 @@ var History = []struct {
 	{6, "0.6.0", "numbers in replies and scripts are written as by Redis 7.2, and arguments that it refuses are refused; scripts have os.clock and the server's name; HGETDEL, HPERSIST and HTTL want the word FIELDS; HGETEX needs the right to write; IFDEQ and IFDNE judge a digest only where there is a string; LMOVEM replies null without a list; RESTORE takes payloads of Redis 8.8 and 8.10, and streams of Redis from 8.6 on; a hash whose fields are all due is deleted at once; transactions over several groups go without values that they don't need, ask all groups at once, and go together with others; clusters without keys become part of others that they meet; clusters agree on the password for a directory of users; a process without memory runs writes that replace what is there; the logs of several groups say what belongs to one FLUSHALL; scripts use keys of any shard without declaring them; keys stay held as they were when they are in a transaction over several groups, or move to another one; slots move with keys of any size, and transactions over several groups use them; groups answer what a transaction asks them; a server can be a witness; a new group counts a node that is away among its members; a database can have regions"},
 	{7, "0.7.0", "scripts run on a Lua engine that computes what Redis computes; TIME in scripts has microseconds and rises with each script; only the shard that serves a key expires or evicts it; pipelines keep the order of each key with shards; scripts run in batches across shards and while clients are blocked; messages and keyspace events follow commit order at all nodes; scripts may use any number of undeclared keys, and call PUBSUB and COMMAND; EXPIRE replicates only the deadline where all regions write; XNACK, XIDMPRECORD, and XADD IDMP from a followed server; regions can remove key patterns and restrict which regions may join; regions agree on the sign of a zero score and on the highest expiry; all primaries write checkpoints to the log archive; errors between nodes carry codes; followers confirm their own reads; leases with fencing tokens; change capture; JSON documents; search indexes; probabilistic types, time series and vector sets"},
 	{8, "0.8.0", "FENCE ATTACH attaches only written keys; SORT inside ONCE fails if it needs keys of another shard; memory limits cover the replies of ONCE and of transactions on all shards; script errors are unchanged; writers wait for a capture's backlog; CHANGES HEAD is forwarded; silent and stalled primaries are replaced within seconds; LEASE ACQUIRE accepts RESUME; compaction rules follow RENAME and span shards; scripts query time series by label; cross-shard transactions leave large values in their shards; transactions and scripts on all keys are atomic; restores are atomic; probabilistic types and time series use the formats of Redis 8; module commands read their arguments as Redis does; compaction rules summarize expired samples; resharding needs all slots assigned; the successor of a lost shard becomes a master; a node inherits the role of the member that it replaces; database permissions cover queries; regions agree on the highest expiry of a field"},
-	{9, "0.9.0", "a node finds the outcome of a write in its log after a failover; the messages of transactions are logged; commands that block on keys of several shards wait in the queues of those shards"},
+	{9, "0.9.0", "a node finds the outcome of a write in its log after a failover; the messages of transactions are logged; commands that block on keys of several shards wait in the queues of those shards; the garbage of a script does not count against the free memory, but parsed documents and collected rows do"},
 }
 
 // Has reports whether a rule holds at the level.

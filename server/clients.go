@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/monotonic"
-	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
@@ -117,26 +116,24 @@ func clientLimits(sizes *sizing) *transport.Limits {
 	}
 	sizes.follow(set, "maxclients", "proto-max-bulk-len", "client-query-buffer-limit", "timeout",
 		"tcp-keepalive", "protected-mode", "client-output-buffer-limit", "repl-ping-replica-period",
-		"quorate-once-ttl", "quorate-once-memory")
+		"quorate-once-ttl", "quorate-once-memory", "maxmemory", "maxmemory-clients")
 	return l
 }
 
 // limitBuffers divides the process's capacity among the buffers of clients.
 func limitBuffers(l *transport.Limits, s *config.Settings, capacity int64) {
-	defaults, request := transport.NewLimits(), process.RequestMemory(capacity)
-	eighth := request
-	if machine := int64(process.MachineMemory()); machine > 0 {
-		eighth = min(eighth, process.RequestMemory(machine))
-	}
+	defaults, eighth := transport.NewLimits(), max(capacity/8, 8<<20)
+	l.QueryBuffer.Store(s.ClientQueryBufferLimit)
+	l.TotalInput.Store(4 * eighth)
+	l.ClientMemory.Store(s.ClientMemory())
 	// Clients that do not read may hold an eighth of the memory as input, and a quarter as replies.
 	l.QueuedInput.Store(min(max(s.ClientQueryBufferLimit, defaults.QueuedInput.Load()), eighth))
 	l.ReplyBuffers.Store(2 * eighth)
 	l.TotalOutput.Store(max(defaults.TotalOutput.Load(), 2*eighth))
-	l.QueryBuffer.Store(min(s.ClientQueryBufferLimit, request))
-	// All large requests together get half of what one may take, so the largest run one at a time.
-	// The same holds for replies.
-	l.LargeRequests.Store(min(defaults.LargeRequests.Load(), request/2))
-	l.LargeReplies.Store(min(knob.LargeReplies.Of64(max(defaults.LargeReplies.Load(), eighth/2)), request/2))
+	// Large requests together get less than one may take, so the largest run one at a time. The
+	// same holds for replies.
+	l.LargeRequests.Store(min(defaults.LargeRequests.Load(), eighth/2))
+	l.LargeReplies.Store(min(knob.LargeReplies.Of64(eighth/2), eighth/2))
 }
 
 // busyWith returns the error that clients get while a script runs for too long.

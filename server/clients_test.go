@@ -1,37 +1,47 @@
 package server
 
 import (
-	"math"
 	"testing"
 
 	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/internal/budget"
-	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/transport"
 )
 
-// TestRequestMemory: where memory is short one request is limited before it runs out, and not what all clients send
-// together: many small requests would reach that.
-func TestRequestMemory(t *testing.T) {
+func TestClientLimitsFollowCapacity(t *testing.T) {
 	cfg, err := config.Load(config.Invocation{}, nil, config.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for left, want := range map[int64]int64{math.MaxInt64: cfg.Current().ClientQueryBufferLimit, 1 << 30: 128 << 20, 0: 8 << 20} {
+	for capacity, eighth := range map[int64]int64{64 << 30: 8 << 30, 1 << 30: 128 << 20, 0: 8 << 20} {
 		l := transport.NewLimits()
-		limitBuffers(l, cfg.Current(), left)
-		if got := l.QueryBuffer.Load(); got != want {
-			t.Errorf("with %d bytes left a request may take %d, want %d", left, got, want)
+		limitBuffers(l, cfg.Current(), capacity)
+		if got, want := l.QueuedInput.Load(), min(eighth, cfg.Current().ClientQueryBufferLimit); got != want {
+			t.Errorf("with %d bytes, all clients may queue %d, want %d", capacity, got, want)
 		}
-		if got, want := l.QueuedInput.Load(), min(want, int64(process.MachineMemory()/8)); got != want {
-			t.Errorf("with %d bytes left all clients may queue %d, want %d", left, got, want)
+		if large, total := l.LargeReplies.Load(), l.TotalOutput.Load(); large != eighth/2 || total < 2*eighth {
+			t.Errorf("with %d bytes, large replies may take %d, and all output %d", capacity, large, total)
 		}
-		memory := min(left, budget.Memory()) / 10 * 9 // The available memory may change meanwhile.
-		if large, total := l.LargeReplies.Load(), l.TotalOutput.Load(); large < memory/16 || total < memory/4 {
-			t.Errorf("with %d bytes left, large replies may take only %d, and all output %d", left, large, total)
+		if got := l.TotalInput.Load(); got != 4*eighth {
+			t.Errorf("with %d bytes, all clients may send %d", capacity, got)
 		}
-		if got, want := l.TotalInput.Load(), transport.NewLimits().TotalInput.Load(); got != want {
-			t.Errorf("with %d bytes left all clients may send %d, want %d", left, got, want)
+	}
+}
+
+func TestClientMemoryFollowsConfig(t *testing.T) {
+	cfg, err := config.Load(config.Invocation{}, nil, config.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := clientLimits(&sizing{cfg: cfg})
+	for _, c := range []struct {
+		name, value string
+		want        int64
+	}{
+		{"maxmemory-clients", "3mb", 3 << 20}, {"maxmemory-clients", "1", 128 << 10}, {"maxmemory-clients", "10%", 0},
+		{"maxmemory", "100mb", 10 << 20}, {"maxmemory-clients", "0", 0},
+	} {
+		if err := cfg.Set([]string{c.name, c.value}, true); err != nil || l.ClientMemory.Load() != c.want {
+			t.Errorf("after %s %s, the limit is %d bytes: %v", c.name, c.value, l.ClientMemory.Load(), err)
 		}
 	}
 }

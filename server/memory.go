@@ -11,13 +11,12 @@ import (
 var memoryDirectives = []string{"maxmemory", "maxmemory-policy", "maxmemory-samples", "maxmemory-eviction-tenacity",
 	"lfu-log-factor", "lfu-decay-time", "quorate-script-steps", "quorate-script-memory"}
 
-// memoryLimit returns the shards' memory settings. script caps the bytes that a script may
-// allocate.
-func memoryLimit(s *config.Settings, script int64) fsm.MemoryLimit {
+// memoryLimit returns the shards' memory settings.
+func memoryLimit(s *config.Settings) fsm.MemoryLimit {
 	policy, _ := fsm.PolicyNamed(s.MaxMemoryPolicy) // Already validated.
 	return fsm.MemoryLimit{Max: s.MaxMemory, Policy: policy, Samples: int(s.MaxMemorySamples), Tenacity: int(s.MaxMemoryTenacity),
 		LogFactor: int(s.LFULogFactor), DecayTime: int(s.LFUDecayTime),
-		ScriptSteps: s.ScriptSteps, ScriptBytes: min(s.ScriptMemory, script)}
+		ScriptSteps: s.ScriptSteps, ScriptBytes: s.ScriptMemory}
 }
 
 // evictOnLimitChange triggers eviction as soon as maxmemory or its policy changes.

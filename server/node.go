@@ -32,9 +32,7 @@ import (
 func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running *fsm.Running, set *security.Commands, names command.Names, notSaved func() bool, log hclog.Logger) (node.Options, error) {
 	s := cfg.Current()
 	memory, brought := &fsm.Memory{}, &fsm.BroughtScripts{}
-	sizes.follow(func(s *config.Settings, capacity int64) {
-		memory.Store(memoryLimit(s, process.ScriptMemory(capacity)))
-	}, memoryDirectives...)
+	sizes.follow(func(s *config.Settings, _ int64) { memory.Store(memoryLimit(s)) }, memoryDirectives...)
 	o := network.NodeOptions(s, log)
 	o.Cluster, o.InitialGroups = s.ClusterEnabled, int(s.InitialGroups)
 	o.ErrorReply = transport.ErrorReply
@@ -68,7 +66,7 @@ func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running 
 	o.Group = func(g *store.GroupOptions) {
 		g.Machine.AnyKey = func() bool { return cfg.Current().CrossSlot == "yes" }
 		g.Machine.Memory, g.Machine.Running, g.Machine.Brought, g.Machine.Commands, g.Machine.Names = memory, running, brought, set, names
-		g.Machine.Room, g.Machine.Limited, g.Machine.Spare = headroom.Fits, headroom.Limited, headroom.Spare
+		g.Machine.Room, g.Machine.Spare = headroom.Fits, headroom.Spare
 		g.Machine.ScriptRoom, g.Machine.Collect, g.Machine.Begin = headroom.ScriptBudget, headroom.Collect, headroom.Begin
 		g.MinReplicas = func() (int, time.Duration) {
 			s := cfg.Current()

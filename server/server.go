@@ -19,7 +19,6 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/follow"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/simulated"
@@ -120,7 +119,7 @@ func (s *server) build() (err error) {
 	}
 	s.start = s.cfg.Current()
 	s.sizes.cfg = s.cfg
-	headroom.LimitHeap()
+	s.sizes.limitProcess()
 	if err := s.buildCommands(); err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	g.Startup.beforeApply(l.Index)
 	g.record() // Collect the entry's effects if Redis replicas or append-only files need them.
 	// While memory is short, values that shrink stay in place, because moving them needs more.
-	g.machine.Keyspace().SetTight(headroom.Limited() && !g.ample.Load())
+	g.machine.Keyspace().SetTight(!headroom.Ample())
 	start := time.Now()
 	if err := g.machine.Apply(l.Index, data, units); err != nil {
 		g.stopApplying(err)

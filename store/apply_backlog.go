@@ -25,7 +25,7 @@ import (
 const backlogBytes = 1 << 20
 
 // heldBacklogs multiplies backlogBytes for entries that are still in memory, unless memory is
-// limited. Reading them from the disk again would slow down a replica that is already behind.
+// short. Reading them from the disk again would slow down a replica that is already behind.
 const heldBacklogs = 8
 
 // omitted is the Extensions of an entry that waits without its content.
@@ -38,7 +38,7 @@ type backlogLog struct{ endTrackingLog }
 // exists, because the flow reads it (flow.go).
 func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
 	ahead := int64(index - min(index, b.r.begin.applied.Load()+1))
-	if held := b.r.logs.inMemory(index, l); held && !headroom.Limited() {
+	if held := b.r.logs.inMemory(index, l); held && headroom.Ample() {
 		if ahead*int64(len(l.Data)) <= heldBacklogs*knob.ApplyBacklog.Of64(backlogBytes) || !raftaccess.ReadsForApply() {
 			return nil
 		}

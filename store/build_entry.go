@@ -139,7 +139,7 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 	b := &proposal{}
 	reqs, decidable := g.watchesFirst(reqs)
 	s := g.preface(reqs, true)
-	b.now, b.short = s.head.Time, len(s.limits) > 0
+	b.now, b.short = s.head.Time, len(s.limits) > s.estimates
 	b.level, b.serving = s.head.Rules, s.serving
 	g.Blocked.claim(b, b.now) // Puts the waiters that can be served now into b.served.
 	if len(reqs) == 0 && len(b.served) == 0 {
@@ -170,6 +170,7 @@ type preface struct {
 	clock      []fsm.Op // advances the clock by which clients' leases expire (lease_clock.go)
 	databases  []fsm.Op // database settings that replicas need
 	limits     []fsm.Op // evictions, and restrictions for the commands
+	estimates  int      // how many of the limits concern only commands that allocate much
 	alone      bool     // nothing may follow the limits
 	writeBacks []fsm.Op // drops the cross-shard results that other shards have received
 }
@@ -209,12 +210,14 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	// their own free memory. The ceiling limits values that grow in large steps, such as Bloom
 	// filters. The allowance limits writes that may allocate far more than their arguments, such as
 	// scripts.
+	general := len(s.limits)
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.Reserves() }) {
 		s.limits = append(s.limits, fsm.Known(g.machine.Ceiling(reservableMemory()), level)...)
 	}
-	if headroom.Limited() && slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.NeedsAllowance() }) {
+	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.NeedsAllowance() }) {
 		s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.Allowance(g.allowance(reqs))}, level)...)
 	}
+	s.estimates = len(s.limits) - general
 	s.writeBacks = g.Participant.completedWriteBacks(g.machine)
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)
 	// Every replica must run scripts with the primary's settings and time.

@@ -20,7 +20,6 @@ func (s *shardState) compactLoop(stop <-chan struct{}) {
 			return
 		case <-ticks.After(time.Second):
 		}
-		s.ample.Store(headroom.Ample())
 		more := s.usable(func(m *fsm.Machine) bool { return m.Keyspace().Fragmented() })
 		for p := newPacer(s.clients, deferrableWork); more; p.rest() {
 			select {
@@ -48,7 +47,7 @@ func (s *shardState) compactSlice() (more bool) {
 // each freed block, because a log replay can outrun compactLoop. The caller holds the shard's lock.
 func compactIfTight(m *fsm.Machine) {
 	ks := m.Keyspace()
-	if steps := ks.TakeHoles(); steps > 0 && headroom.Limited() && ks.Fragmented() && headroom.Tight() {
+	if steps := ks.TakeHoles(); steps > 0 && ks.Fragmented() && headroom.Tight() {
 		for steps > 0 && ks.Compact() {
 			steps--
 		}

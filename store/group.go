@@ -367,9 +367,13 @@ func (g *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 	if err := g.Participant.awaitLent(db, keys); err != nil {
 		return err
 	}
-	now := g.now()
+	now, fits := g.now(), watchFits(keys)
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if !fits {
+		w.Break()
+		return nil
+	}
 	for _, k := range keys {
 		g.machine.Waiting.Watch(w, db, k, now)
 		if g.machine.Strayed(k) {

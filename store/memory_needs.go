@@ -1,7 +1,6 @@
 package store
 
 import (
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,9 +10,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// This file keeps large commands from exhausting the process's memory limit, such as that of a
-// container, which is independent of maxmemory. The primary estimates their needs and reserves that
-// much (package headroom) before it logs them.
+// This file keeps large commands from exhausting the process's memory limit, which is independent
+// of maxmemory. The primary estimates their needs and reserves that much (package headroom) before
+// it logs them.
 //
 // Other limits are logged at the start of an entry (build_entry.go), so that all replicas refuse
 // the same commands. One is the entry's allowance, the memory that its commands may allocate.
@@ -30,9 +29,6 @@ const copies = 3
 // error and stays out of the log, because no replica can refuse a logged one. The caller must call
 // release when the batch is done.
 func (s *shardState) affords(u *fsm.Unit) (release func()) {
-	if !headroom.Limited() {
-		return func() {}
-	}
 	var promised, largest int64
 	for i := range u.Ops {
 		own, shared := s.needs(&u.Ops[i])
@@ -47,6 +43,9 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 			promised, largest = promised+own, max(largest, shared)
 		}
 	}
+	if promised+largest == 0 {
+		return func() {}
+	}
 	return func() {
 		if headroom.Give(promised); largest > 0 {
 			s.promised.change(largest, 0)
@@ -59,7 +58,10 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 // only the largest; see reservation.
 func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 	if op.Writes() {
-		own = copies * int64(opBytes(op))
+		own = (copies-1)*int64(opBytes(op)) + op.StoredBytes()
+	}
+	if !op.HasDemand() {
+		return own, 0 // Most operations need not wait for the lock.
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -141,8 +143,15 @@ func requestBytes(reqs []*request) (n int64) {
 // operations is too small for affords to ask. If so, the primary logs a limit on how much their
 // entry may add to the data.
 func mayOutgrow(reqs []*request, room int64) bool {
+	// Without an estimate, a command adds little more than its arguments. It may also convert a
+	// value from its compact encoding.
+	const perByte, perConversion = 16, 64 << 10
 	for _, q := range reqs {
-		room -= int64(len(q.unit.Ops)) * headroom.Asking
+		if ops := int64(len(q.unit.Ops)); q.unit.NeedsAllowance() || q.unit.Reserves() {
+			room -= ops * headroom.Asking
+		} else {
+			room -= min(ops*headroom.Asking, ops*perConversion+perByte*q.bytes)
+		}
 	}
 	return room < 0
 }
@@ -151,9 +160,15 @@ func mayOutgrow(reqs []*request, room int64) bool {
 // run. That concerns growth which cannot be estimated beforehand, as when BF.ADD doubles a Bloom
 // filter (fsm/allocation_ceiling.go). It is half of what is left, because writes during a snapshot
 // may copy all of it.
-func reservableMemory() int64 {
-	if !headroom.Limited() {
-		return math.MaxInt64
+func reservableMemory() int64 { return headroom.Left() / 2 }
+
+// watchFits reports whether the process can keep watches of these keys. Their client may be
+// connected to another node, which has checked only its own memory.
+func watchFits(keys [][]byte) bool {
+	const perKey = 384
+	var bytes int64
+	for _, key := range keys {
+		bytes += perKey + int64(len(key))
 	}
-	return headroom.Left() / 2
+	return headroom.FitsInput(bytes)
 }

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"math"
 	"sync"
 	"time"
 
@@ -42,13 +41,10 @@ func (s *shardState) allowance(reqs []*request) int64 {
 	return min(free, share+leastShare+copies*requestBytes(reqs))
 }
 
-// growthLimit returns how many bytes an entry may add to the data, or math.MaxInt64. If memory
-// permits, it exceeds the allowance, so that a large command that uses up its allowance does not
-// make the small writes after it fail. The caller holds the shard's lock.
+// growthLimit returns how many bytes an entry may add to the data. If memory permits, it exceeds
+// the allowance, so that a large command that uses up its allowance does not make the small writes
+// after it fail. The caller holds the shard's lock.
 func (s *shardState) growthLimit(reqs []*request) int64 {
-	if !headroom.Limited() {
-		return math.MaxInt64
-	}
 	return min(headroom.Growth(), s.allowance(reqs)+leastShare)
 }
 

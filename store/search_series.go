@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/timeseries"
+	"github.com/quorate/quorate/internal/headroom"
 )
 
 // This file runs one shard's part of a time series query that selects keys by label, such as
@@ -47,8 +48,20 @@ func (s *Search) Series(ctx context.Context, db int, q *timeseries.Query, wait t
 	return part, served, err
 }
 
+// queryMemory grants a query the memory that fits into the process.
+type queryMemory struct{ held int64 }
+
+// Hold returns ErrNoMemory if the bytes do not fit.
+func (m *queryMemory) Hold(bytes int64) error {
+	if m.held += bytes; m.held >= leastShare && !headroom.Fits(bytes) {
+		return ErrNoMemory
+	}
+	return nil
+}
+
 // evaluateSeries needs no lock, but takes turns like other queries.
 func evaluateSeries(ctx context.Context, q *timeseries.Query, matches []timeseries.Match) ([]byte, error) {
+	q.LimitMemory(new(queryMemory))
 	start, hasTurn := time.Now(), false
 	release := func() {
 		if hasTurn {

@@ -17,7 +17,6 @@ type shardState struct {
 	promised    reservation  // Process memory that is reserved for waiting operations.
 	commitTimes commitTimes
 	applyTime   atomic.Int64 // How long the last entry took to apply, in nanoseconds.
-	ample       atomic.Bool  // Whether the process recently had plenty of memory (headroom.Ample).
 	purgeStep   stepSize     // see Pacer.Keys
 	awaitedAt   int64        // The size of the shard at the last wait in awaitNeighbors.
 

@@ -117,7 +117,7 @@ func (s *Session) describeAt(dst []byte, i *info) []byte {
 	now := time.Now()
 	pending := int(s.out.queue.pending.Load())
 	backlog := max(0, int(s.out.queue.unsent.Load())-pending)
-	multiMem := int(s.tx.size.Load())
+	multiMem := int(s.tx.queued.size.Load())
 	name := i.name
 	field := func(name string, value int) {
 		dst = append(append(append(dst, ' '), name...), '=')
@@ -155,7 +155,7 @@ func (s *Session) describeAt(dst []byte, i *info) []byte {
 	}
 	field("oll", chunks)
 	field("omem", backlog)
-	field("tot-mem", i.qbuf+i.qbufFree+i.argvMem+multiMem+i.replyBuf+backlog)
+	field("tot-mem", i.qbuf+i.qbufFree+i.argvMem+int(s.stateBytes())+i.replyBuf+backlog)
 	dst = append(dst, " events=r"...)
 	if pending+backlog > 0 {
 		dst = append(dst, 'w')

@@ -61,11 +61,11 @@ func (r *registry) users() (n int) {
 
 func (r *registry) clientsLocked() int { return len(r.byID) - min(r.operators, operatorsFree) }
 
-// empty reports whether there are no sessions.
-func (r *registry) empty() bool {
+// len returns the number of sessions.
+func (r *registry) len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.byID) == 0
+	return len(r.byID)
 }
 
 // all returns the sessions in the order of their arrival.

@@ -265,8 +265,7 @@ func clientImportSource(s *Session, args [][]byte) {
 // always.
 func (s *Session) leavesAlone(node *Node) bool { return s.noTouch && node.Spec.Name != "TOUCH" }
 
-// clientNoEvict implements CLIENT NO-EVICT ON|OFF. Clients aren't evicted, so it
-// only shows in CLIENT LIST.
+// clientNoEvict implements CLIENT NO-EVICT ON|OFF. It exempts the client from maxmemory-clients.
 func clientNoEvict(s *Session, args [][]byte) {
 	switch {
 	case bytes.EqualFold(args[2], []byte("ON")):
@@ -277,6 +276,7 @@ func clientNoEvict(s *Session, args [][]byte) {
 		s.Error(errSyntax)
 		return
 	}
+	s.publish(false)
 	s.OK()
 }
 

@@ -203,6 +203,10 @@ func subscribe(s *Session, kind int, args [][]byte) {
 			return
 		}
 	}
+	if !s.subs.memory.fits(namesCost(args[1:]...)) {
+		s.Error(errClientState)
+		return
+	}
 	s.srv.listenToOthers()
 	for _, a := range args[1:] {
 		name := string(a)

@@ -32,9 +32,16 @@ func clientTracking(s *Session, args [][]byte) {
 			s.Error(problem)
 			return
 		}
+		if !s.prefixes.fits(namesCost(o.given...)) {
+			s.Error(errClientState)
+			return
+		}
 		if err := s.startTracking(&o); err != nil {
 			s.refuseKeyless(err)
 			return
+		}
+		if len(o.given) > 0 {
+			s.prefixes.add(namesCost(s.srv.tracker.prefixesOf(s.tracking)...) - s.prefixes.size.Load())
 		}
 	case bytes.EqualFold(args[2], []byte("OFF")):
 		s.stopTracking()
@@ -169,6 +176,7 @@ func (s *Session) startTracking(o *trackingOptions) error {
 }
 
 func (s *Session) stopTracking() {
+	s.prefixes.clear()
 	if s.tracking != nil {
 		s.srv.tracker.stop(s.tracking)
 		s.tracks.Store(false)

@@ -35,13 +35,14 @@ func (q *inputQueue) full() bool {
 	return last < 0 || len(q.chunks[last]) == cap(q.chunks[last])
 }
 
-// grow adds a chunk of at most limit bytes.
-func (q *inputQueue) grow(limit int64) {
+// grow adds a chunk of at most limit bytes, and returns its size.
+func (q *inputQueue) grow(limit int64) int64 {
 	n := min(max(q.held.Load(), firstInputChunk), knob.InputChunk.Of64(maxInputChunk), limit)
 	q.chunks = append(q.chunks, make([]byte, 0, n))
 	q.held.Add(n)
 	q.total.Add(n)
 	q.grown.Store(monotonic.Now())
+	return n
 }
 
 // receive waits for input and appends it. The queue must not be full.

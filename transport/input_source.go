@@ -3,6 +3,8 @@ package transport
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/headroom"
 )
 
 // This file reads from a client's socket within the memory limits for input. Bytes normally go to
@@ -15,6 +17,7 @@ type inputSource struct {
 	limit      func() int64  // Of this client's unprocessed input.
 	totalLimit *atomic.Int64 // Of the buffers of all clients, or 0.
 	queueGrown func()        // Enforces the budget for the queues of all clients.
+	grew       func(int64)   // Is told of more memory for this client; may be nil.
 	lastWrite  *atomic.Int64 // When the output last made progress, in monotonic ns.
 
 	cutOff bool // The input ends once its backlog is read.
@@ -84,12 +87,22 @@ func (in *input) enqueue() error {
 			in.client.evict(overInput, errInputLimit.Error())
 			return errInputLimit
 		}
-		q.grow(left + 1) // One more byte shows that the limit is exceeded.
+		n := q.grow(left + 1) // One more byte shows that the limit is exceeded.
+		if in.noteGrowth(n); n >= maxInputChunk && !headroom.FitsInput(n) {
+			in.client.evict(overInput, errInputMemory.Error())
+			return errInputMemory
+		}
 		in.queueGrown()
 	}
 	n, err := q.receive(in.client.conn)
 	in.count(n)
 	return err
+}
+
+func (in *inputSource) noteGrowth(bytes int64) {
+	if in.grew != nil {
+		in.grew(bytes)
+	}
 }
 
 // count adds a read of n bytes from the connection to the statistics.

@@ -32,7 +32,7 @@ func (s *Server) runJanitor() {
 			if !s.untidy.Load() {
 				s.tidy(now)
 			}
-			if !s.sessions.empty() { // otherwise there is nothing to close
+			if s.sessions.len() > 0 { // otherwise there is nothing to close
 				s.giveBack(descriptors.Missing())
 			}
 			s.feeds.ping(now, time.Duration(s.opts.Limits.ReplicaPing.Load())*time.Second)
@@ -91,14 +91,14 @@ func (s *Server) tidy(now time.Time) {
 			func(c *Session) int64 { return c.out.queue.unsent.Load() })
 	}
 	s.relieveReplies(now, unread)
+	s.evictClients()
 }
 
-// dropLargest closes the sessions that hold the most bytes until the others hold at most total. It
-// is safe for concurrent use.
-func (s *Server) dropLargest(sessions []*Session, total int64, of limit, reason string, held func(*Session) int64) {
+// dropLargest closes the sessions that hold the most bytes until the others hold at most total, and
+// returns what those hold. It is safe for concurrent use.
+func (s *Server) dropLargest(sessions []*Session, total int64, of limit, reason string, held func(*Session) int64) (sum int64) {
 	s.evicting.Lock()
 	defer s.evicting.Unlock()
-	var sum int64
 	size := map[*Session]int64{}
 	for _, c := range sessions {
 		if n := held(c); n > 0 && !c.killed.Load() { // A killed session is about to release its memory.
@@ -107,14 +107,15 @@ func (s *Server) dropLargest(sessions []*Session, total int64, of limit, reason 
 		}
 	}
 	if sum <= total {
-		return
+		return sum
 	}
 	for _, c := range slices.SortedFunc(maps.Keys(size), func(a, b *Session) int { return cmp.Compare(size[b], size[a]) }) {
 		c.evict(of, reason)
 		if sum -= size[c]; sum <= total {
-			return
+			break
 		}
 	}
+	return sum
 }
 
 // giveBack closes the n sessions that have been idle longest. The node needs their file

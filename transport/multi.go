@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/command"
@@ -52,11 +53,14 @@ func queued(n *Node) bool {
 
 // enqueue adds a command to the transaction and answers QUEUED.
 func (s *Session) enqueue(node *Node, args [][]byte, at *slotLocation) {
-	if !s.tx.add(node, args, at) {
-		s.evict(overInput, errInputLimit.Error())
-		return
+	switch err := s.tx.add(node, args, at); {
+	case errors.Is(err, errInputMemory):
+		s.reject(node, errClientState)
+	case err != nil:
+		s.evict(overInput, err.Error())
+	default:
+		s.replyInOrder(func() { s.Simple("QUEUED") })
 	}
-	s.replyInOrder(func() { s.Simple("QUEUED") })
 }
 
 // enqueueIn is enqueue in cluster mode, where a transaction has one slot, or slots of one shard.
@@ -91,7 +95,7 @@ func discard(s *Session, args [][]byte) {
 
 // unwatchKeys implements UNWATCH.
 func unwatchKeys(s *Session, args [][]byte) {
-	s.tx.watch.clear()
+	s.tx.clearWatch()
 	s.OK()
 }
 
@@ -136,11 +140,14 @@ func watchKeys(s *Session, args [][]byte) {
 		return
 	}
 	s.tx.watch.slot = slot
-	if err := s.tx.watch.add(g, s.db, args[1:]); err != nil {
+	switch err := s.tx.addWatch(g, s.db, args[1:]); {
+	case errors.Is(err, errInputMemory):
+		s.Error(errClientState)
+	case err != nil:
 		s.refuse(err, slot)
-		return
+	default:
+		s.OK()
 	}
-	s.OK()
 }
 
 // watchIsStranded reports whether commands for the watched keys take another route than at WATCH: their
@@ -172,7 +179,7 @@ func execTx(s *Session, args [][]byte) {
 			s.Error(errExecAbort)
 		}
 		return
-	case s.watchIsStranded():
+	case s.tx.watch.refused, s.watchIsStranded():
 		s.unwatchLater()
 		s.tx.detach()
 		s.NullArray()
@@ -199,7 +206,7 @@ func execTx(s *Session, args [][]byte) {
 func (s *Session) unwatchLater() {
 	if s.tx.watch.group != nil {
 		s.settle()
-		s.tx.watch.clear()
+		s.tx.clearWatch()
 	}
 }
 
@@ -276,7 +283,7 @@ func (s *Session) executeTx(tx transaction) {
 	s.addOp(&op, int(tx.bytes), g, stale)
 	if watched || own || shown {
 		s.flush()
-		s.tx.watch.clear()
+		s.tx.clearWatch()
 	}
 	if shown && ranTx(s.out.Buf[mark:]) {
 		s.showTx(&tx, before)

@@ -220,7 +220,8 @@ type Limits struct {
 	UnitOps          atomic.Int64 // not in Redis: commands in one unit at the most, default 1024
 	UnitBytes        atomic.Int64 // not in Redis: bytes of arguments after which a unit is sent, default 512 KiB
 	WriteStall       atomic.Int64 // not in Redis: seconds that a client may leave replies unread before it is closed, default 300; 0: for ever
-	TotalInput       atomic.Int64 // not in Redis: input buffers and MULTI queues of all clients together, default 4 GiB; who asks for more is closed; 0: unlimited
+	TotalInput       atomic.Int64 // not in Redis: the input buffers of all clients together, and separately their MULTI queues, watched keys and subscriptions; default 4 GiB; 0: unlimited
+	ClientMemory     atomic.Int64 // maxmemory-clients; default 0: unlimited
 	TotalOutput      atomic.Int64 // not in Redis: unread replies of all clients together, default 1 GiB; the largest are closed; 0: unlimited
 	QueuedInput      atomic.Int64 // not in Redis: input of all clients whose command or output is blocked, default 1 GiB; the largest are closed; 0: unlimited
 	ReplyBuffers     atomic.Int64 // not in Redis: reply buffers above 64 KiB of all clients together; others wait; default 0: unlimited

@@ -62,6 +62,7 @@ type outputQueue struct {
 	client    *connection
 	limit     func() outputLimit
 	lowMemory func(more int64) bool
+	grew      func(bytes int64) // Is told of large output; may be nil.
 
 	unsent  atomic.Int64 // All bytes, including those of the current write.
 	pending atomic.Int64 // The bytes of the current write.
@@ -107,7 +108,15 @@ func (q *outputQueue) notify(m *message) {
 	if q.enforceLimit(time.Now); q.exhaustsMemory(len(b)) {
 		q.evict("the node has reached its memory limit, and this client is not reading its messages")
 	}
+	q.reportGrowth(len(b))
 	q.startSending()
+}
+
+// reportGrowth passes on the size of new output, unless the queue is small.
+func (q *outputQueue) reportGrowth(n int) {
+	if q.unsent.Load() >= flushAt && q.grew != nil {
+		q.grew(int64(n))
+	}
 }
 
 // refuseMessages discards all messages that are added from now on.
@@ -225,6 +234,7 @@ func (q *outputQueue) write(progress func(n int), replies ...[]byte) {
 	defer q.mu.Unlock()
 	for _, b := range replies {
 		q.addReady(b)
+		q.reportGrowth(len(b))
 	}
 	q.held.moveTo(&q.ready)
 	q.enforceLimit(time.Now)

@@ -43,16 +43,16 @@ func TestTransactionQueue(t *testing.T) {
 	var (
 		tx     transactions
 		limits Limits
-		total  atomic.Int64
 	)
+	memory := &clientMemory{limits: &limits}
 	limits.QueryBuffer.Store(1000)
-	tx.init(&limits, &total, 16)
+	tx.init(memory, 16)
 	add := func(slot int, text string) bool {
 		line, at := []byte(text), &slotLocation{slot: slot}
 		defer clear(line) // The input buffer is reused.
 		args := bytes.Fields(line)
 		tx.useSlots(at, func() bool { return false })
-		return tx.add(&Node{Spec: &command.Spec{Name: string(args[0])}}, args, at)
+		return tx.add(&Node{Spec: &command.Spec{Name: string(args[0])}}, args, at) == nil
 	}
 	tx.start(1)
 	if !add(7, "GET a") || !add(-1, "SELECT 3") || !add(-1, "SELECT 16") || tx.db != 3 || tx.crossed {
@@ -64,15 +64,15 @@ func TestTransactionQueue(t *testing.T) {
 	if add(2, "GET "+strings.Repeat("k", 900)) {
 		t.Error("a command beyond the limit was queued")
 	}
-	if got := tx.detach(); len(got.queue) != 4 || string(got.queue[0].args[1]) != "a" || tx.open || total.Load() != 0 {
-		t.Errorf("took %+v, and %d bytes are still counted", got, total.Load())
+	if got := tx.detach(); len(got.queue) != 4 || string(got.queue[0].args[1]) != "a" || tx.open || memory.state.Load() != 0 {
+		t.Errorf("took %+v, and %d bytes are still counted", got, memory.state.Load())
 	}
 }
 
 func TestSubscriptions(t *testing.T) {
 	o, _ := newOutput(t, outputLimit{})
 	h := &hub{}
-	s := subscriptions{hub: h, out: &o.queue}
+	s := subscriptions{hub: h, out: &o.queue, memory: stateAccount{all: &clientMemory{limits: NewLimits()}}}
 	s.add(channels, "news")
 	s.add(channels, "news")
 	s.add(patterns, "n*")

@@ -41,7 +41,7 @@ func (t *transaction) isolator() func(*Session) (func() error, error) {
 // commands, so nothing may change the data in between.
 func (s *Session) executeIsolated(tx transaction) {
 	s.settle()
-	defer s.tx.watch.clear()
+	defer s.tx.clearWatch()
 	if slices.ContainsFunc(tx.queue, func(q queuedCommand) bool {
 		return q.node.Spec.Access() == command.AccessWrites || q.node.Item.Data != nil && q.node.Spec.Categories()&command.Scripting != 0
 	}) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/nonblock"
 	"github.com/quorate/quorate/internal/scratch"
@@ -20,13 +21,19 @@ const (
 	smallArgs   = 64
 	keepArgs    = 4096
 	inlineGuess = 8
+
+	argumentBytes = 24 // the slice that refers to an argument
 )
 
 var (
-	errInputLimit = errors.New("client reached max query buffer length (client-query-buffer-limit)")
-	errTotalInput = errors.New("input buffers of all clients reached their limit")
-	errNoTurn     = errors.New("other clients' large requests are using the memory for input buffers")
+	errInputLimit  = errors.New("client reached max query buffer length (client-query-buffer-limit)")
+	errTotalInput  = errors.New("input buffers of all clients reached their limit")
+	errInputMemory = errors.New("the process has no memory left for this client's input")
+	errNoTurn      = errors.New("other clients' large requests are using the memory for input buffers")
 )
+
+// errNoRequestMemory is the last reply to a client whose request does not fit into memory.
+const errNoRequestMemory = "OOM the process has no memory left to read this command, nothing was executed"
 
 // input is a connection's input buffer. What it holds in memory follows what
 // has arrived, in this request or the last large one, never what was only announced. One goroutine
@@ -51,9 +58,10 @@ type input struct {
 	large int64 // what it has
 	hurry bool  // don't wait for it
 
-	args      [][]byte // arena of the arguments of this round's commands
-	last      [][]byte // arguments of the last command
-	sent      []byte   // what they were read from; nil: an inline command
+	args      [][]byte     // arena of the arguments of this round's commands
+	last      [][]byte     // arguments of the last command
+	sent      []byte       // what they were read from; nil: an inline command
+	size      atomic.Int64 // the capacity of buf, for other goroutines
 	total     *atomic.Int64
 	largeSeen *atomic.Bool // set when a request needs a share
 }
@@ -129,7 +137,12 @@ func (in *input) grow(limit, totalLimit int64) error {
 		in.large = all
 		in.largeSeen.Store(true)
 	}
+	if size > usualInput && !headroom.FitsInput(size) {
+		return errInputMemory
+	}
+	more := size - int64(cap(in.buf))
 	in.resize(int(size))
+	in.noteGrowth(more)
 	return nil
 }
 
@@ -139,6 +152,7 @@ func (in *input) resize(size int) {
 		in.giveBack()
 	}
 	in.total.Add(int64(size - cap(in.buf)))
+	in.size.Store(int64(size))
 	arrived, old := in.buf, in.pooled
 	if size >= scaled(usualInput) && size <= scratch.MaxPooled {
 		in.pooled = scratch.Get(size)
@@ -223,6 +237,9 @@ func (in *input) next(lim frameLimits) (args [][]byte, more bool, problem string
 			return nil, false, errQuotes
 		}
 		return in.keep(args), true, ""
+	}
+	if bytes := count * argumentBytes; bytes >= headroom.Asking && !headroom.FitsInput(bytes) {
+		return nil, false, errNoRequestMemory
 	}
 	complete, args, _, _, err := redcon.ReadNextCommand(packet, in.room(int(count)))
 	if err != nil || !complete {

@@ -39,9 +39,10 @@ type Server struct {
 	hold        hold
 	renewals    renewals
 	paused      atomic.Int64 // sessions that wait for a pause to end
-	inputBytes  atomic.Int64 // capacity of all input buffers, and MULTI queues
+	inputBytes  atomic.Int64 // capacity of all input buffers
 	queuedBytes atomic.Int64 // capacity of all input queues
 	evicting    sync.Mutex   // held by dropLargest
+	memory      clientMemory
 	replies     budget.Budget
 
 	largeRequests, largeReplies budget.Budget
@@ -91,6 +92,7 @@ func New(o Options) *Server {
 		s.users = security.NewUsers(SecurityCommands(o.Table))
 	}
 	s.changes, s.endChanges = context.WithCancel(context.Background())
+	s.memory.limits, s.memory.evict = o.Limits, s.evictClients
 	s.replies.Limit = &o.Limits.ReplyBuffers
 	s.replies.Overtaking, s.largeReplies.Overtaking = true, true // A slow reader holds its share for long.
 	s.largeRequests.Limit, s.largeReplies.Limit = &o.Limits.LargeRequests, &o.Limits.LargeReplies
@@ -216,6 +218,10 @@ func (s *Server) accept(conn net.Conn) {
 	}
 	if !operator && socketOf(conn) == conn && s.protects(conn) { // with TLS greet refuses it later
 		s.refuse(conn, denied)
+		return
+	}
+	if !operator && !s.admitsClient() {
+		s.refuse(conn, "-OOM the process has no memory left for another client\r\n")
 		return
 	}
 	// The lock orders this against Close: a session is either refused here or

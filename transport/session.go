@@ -52,6 +52,8 @@ type Session struct {
 	rdb        rdbWish   // what SYNC should send
 	guest      io.Closer // see SetGuest; may be nil
 
+	prefixes stateAccount // of CLIENT TRACKING
+
 	// The commands being processed.
 	last     *command.Spec // the running or most recent command
 	before   *command.Spec // the command before last
@@ -127,13 +129,14 @@ func (s *Session) initParts() {
 	srv := s.srv
 	s.log, s.closing = srv.log, &srv.closing
 	s.in.inputSource = inputSource{client: &s.connection, limit: s.inputLimit, totalLimit: &srv.opts.Limits.TotalInput,
-		queueGrown: srv.limitQueuedInput, lastWrite: &s.out.queue.writing}
+		queueGrown: srv.limitQueuedInput, grew: srv.memory.grew, lastWrite: &s.out.queue.writing}
 	s.in.total, s.in.largeSeen = &srv.inputBytes, &srv.largeSeen
 	s.in.queue.total, s.in.ahead.ended = &srv.queuedBytes, make(chan struct{})
 	s.in.share.Budget, s.in.share.stopping = &srv.largeRequests, s.stopping
 	s.out.init(&s.connection, outputMemory{&srv.replies, &srv.largeReplies, &srv.largeSeen}, s.outputLimit)
-	s.tx.init(srv.opts.Limits, &srv.inputBytes, srv.opts.Databases)
-	s.subs.hub, s.subs.out = &srv.hub, &s.out.queue
+	s.out.queue.grew = srv.memory.grew
+	s.tx.init(&srv.memory, srv.opts.Databases)
+	s.subs.hub, s.subs.out, s.subs.memory.all, s.prefixes.all = &srv.hub, &s.out.queue, &srv.memory, &srv.memory
 	s.auth = identity{users: srv.users}
 	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs}
 	s.others = srv.others
@@ -183,7 +186,22 @@ func (s *Session) inputLimit() int64 {
 	if s.auth.mustAuth() {
 		return s.srv.opts.Limits.UnauthenticatedQ.Load()
 	}
-	return s.srv.opts.Limits.QueryBuffer.Load() - s.tx.bytes
+	return min(s.srv.opts.Limits.QueryBuffer.Load()-s.tx.bytes, headroom.RequestLimit())
+}
+
+// limitedByMemory reports whether the free memory, and not a directive, sets inputLimit.
+func (s *Session) limitedByMemory() bool {
+	return !s.auth.mustAuth() && int64(len(s.in.buf)) < s.srv.opts.Limits.QueryBuffer.Load()-s.tx.bytes
+}
+
+// refuseInput answers a request that is too large to be read, and ends the session.
+func (s *Session) refuseInput() {
+	s.out.queue.begin()
+	s.Error(errNoRequestMemory)
+	s.write()
+	s.in.release()
+	s.linger() // Otherwise the unread input resets the connection before the client has the reply.
+	s.evict(overInput, errInputMemory.Error())
 }
 
 // read waits for input. If none came, the connection has ended or is idle.
@@ -228,6 +246,9 @@ func (s *Session) read() (came, idle bool) {
 			}
 		case errors.Is(err, errNoTurn): // the session or the server is closing
 			return false, false
+		case errors.Is(err, errInputMemory), errors.Is(err, errInputLimit) && s.limitedByMemory():
+			s.refuseInput()
+			return false, false
 		case errors.Is(err, errInputLimit), errors.Is(err, errTotalInput):
 			s.evict(overInput, err.Error())
 			return false, false
@@ -271,7 +292,10 @@ func (s *Session) round() bool {
 		}
 		if problem != "" {
 			s.flush()
-			s.Error("ERR " + problem)
+			if problem != errNoRequestMemory {
+				problem = "ERR " + problem
+			}
+			s.Error(problem)
 			s.ending = true
 			break
 		}
@@ -308,15 +332,16 @@ func (s *Session) round() bool {
 // change it.
 var unprovenPatience = 10 * time.Second
 
-// write sends the replies, and returns false if the session must end. Input is queued while the client
-// does not read.
+// write sends the replies, and returns false if the session must end. Input is queued while a
+// client that has logged in does not read.
 func (s *Session) write() bool {
 	s.account()
 	if s.auth.mustAuth() {
 		s.conn.SetWriteDeadline(time.Now().Add(unprovenPatience))
 		defer s.conn.SetWriteDeadline(time.Time{})
+	} else {
+		s.in.allowReadAhead(s.out.unwritten())
 	}
-	s.in.allowReadAhead(s.out.unwritten())
 	s.out.write()
 	s.in.stopReadAhead()
 	if s.gone.Load() && s.auth.mustAuth() {

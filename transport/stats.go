@@ -18,12 +18,13 @@ type Stats struct {
 	Limited          int64 // closed because of a limit on their buffers or an unread reply
 	OverInput        int64 // of them for what they have sent
 	OverOutput       int64 // of them for what they haven't read
+	Evicted          int64 // closed because of maxmemory-clients
 	Commands         int64
 	InputBytes       int64 // received
 	OutputBytes      int64 // sent
 	ReplicaBytes     int64 // of them to replicas that follow by SYNC
 	Reads, Writes    int64 // system calls for them
-	InputBuffers     int64 // held now, MULTI queues included
+	InputBuffers     int64 // held now, with MULTI queues, watched keys and subscriptions
 	OutputBuffers    int64 // waiting for clients to read
 	ErrorReplies     int64
 	Errors           map[string]int64 // by the first word of the error reply
@@ -38,6 +39,7 @@ const (
 	overInput limit = iota
 	overOutput
 	noDescriptor
+	overClientMemory
 	limits
 )
 
@@ -77,7 +79,7 @@ func (s *Server) Stats() Stats {
 		Connected: s.sessions.users(), Paused: s.paused.Load(), Blocked: s.blocked.Load(), Timed: s.timed.Load(), Monitors: int(s.monitors.n.Load()), TotalConnections: c.connections.Load(), Rejected: c.rejected.Load(),
 		OverInput: c.limited[overInput].Load(), OverOutput: c.limited[overOutput].Load(), Commands: c.commands.Load(), InputBytes: c.input.Load(), OutputBytes: c.output.Load(),
 		ReplicaBytes: c.toReplicas.Load(), Reads: c.reads.Load(), Writes: c.writes.Load(),
-		InputBuffers: s.inputBytes.Load() + s.queuedBytes.Load(), ErrorReplies: c.failed.Load(), Errors: codes,
+		InputBuffers: s.inputBytes.Load() + s.queuedBytes.Load() + s.memory.state.Load(), Evicted: c.limited[overClientMemory].Load(), ErrorReplies: c.failed.Load(), Errors: codes,
 	}
 	st.Limited = st.OverInput + st.OverOutput + c.limited[noDescriptor].Load()
 	st.PubSub.Channels, st.PubSub.Patterns, st.PubSub.ShardChannels = s.hub.size(channels), s.hub.size(patterns), s.hub.size(shardChannels)

@@ -16,6 +16,7 @@ type subscriptions struct {
 
 	names  [kinds]map[string]struct{} // Guarded by the hub's lock.
 	counts [kinds]atomic.Int32
+	memory stateAccount
 }
 
 // any reports whether there is a subscription: the session is in Redis's
@@ -45,6 +46,7 @@ func (s *subscriptions) add(kind int, name string) {
 	}
 	s.names[kind][name] = struct{}{}
 	s.counts[kind].Add(1)
+	s.memory.add(namesCost(name))
 	s.hub.addLocked(s, kind, name)
 }
 
@@ -59,6 +61,7 @@ func (s *subscriptions) removeLocked(kind int, name string) {
 	if _, exists := s.names[kind][name]; exists {
 		delete(s.names[kind], name)
 		s.counts[kind].Add(-1)
+		s.memory.add(-namesCost(name))
 		s.hub.removeLocked(s, kind, name)
 	}
 }

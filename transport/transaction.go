@@ -2,24 +2,23 @@ package transport
 
 import (
 	"slices"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 )
 
 // transactions is the part of a session that holds the state of MULTI and WATCH. The commands are in
-// multi.go. The session's goroutine owns it, but others may read size.
+// multi.go. The session's goroutine owns it, but others may read its accounts.
 type transactions struct {
 	transaction // The open one, if any.
 	watch       watching
 	executing   bool // EXEC is running a connection command.
 	ran         int  // The length of the transaction that EXEC is running, or 0.
 
-	size      atomic.Int64  // A copy of bytes.
-	total     *atomic.Int64 // The input of all clients, which includes queued commands.
-	limits    *Limits
-	databases int
+	queued, watched stateAccount
+	limits          *Limits
+	databases       int
 }
 
 // transaction is what MULTI has collected. Its commands are copies: they
@@ -57,10 +56,11 @@ func (t *transaction) needsData() bool {
 
 // watching holds the keys of WATCH, which all belong to one Group.
 type watching struct {
-	group Group
-	slot  int // by which the latest WATCH was routed
-	keys  fsm.Watch
-	names map[watchedName]struct{} // the session's own copy, because the shard's lock guards keys
+	group   Group
+	refused bool // WATCH has failed for lack of memory, so EXEC must not run
+	slot    int  // by which the latest WATCH was routed
+	keys    fsm.Watch
+	names   map[watchedName]struct{} // the session's own copy, because the shard's lock guards keys
 }
 
 type watchedName struct {
@@ -68,8 +68,8 @@ type watchedName struct {
 	key string
 }
 
-func (t *transactions) init(limits *Limits, total *atomic.Int64, databases int) {
-	t.limits, t.total, t.databases, t.slot = limits, total, databases, -1
+func (t *transactions) init(memory *clientMemory, databases int) {
+	t.limits, t.queued.all, t.watched.all, t.databases, t.slot = memory.limits, memory, memory, databases, -1
 }
 
 // start opens a transaction in the given database.
@@ -80,19 +80,24 @@ func (t *transactions) start(db int) { t.open, t.db = true, db }
 // would run individually, without the protection against retries (ONCE) or a lost lease (FENCE).
 func (t *transactions) startSpoiled(db int) { t.open, t.spoiled, t.db = true, true, db }
 
-// add queues a copy of a command. It returns false if that would exceed a limit on input.
-func (t *transactions) add(node *Node, args [][]byte, at *slotLocation) bool {
+// add queues a copy of a command. It returns errInputLimit if that would exceed the client's limit.
+// If memory is lacking, it drops the queue and returns errInputMemory.
+func (t *transactions) add(node *Node, args [][]byte, at *slotLocation) error {
 	if t.spoiled {
-		return true // It will never run. Redis also replies QUEUED and discards it.
+		return nil // It will never run. Redis also replies QUEUED and discards it.
 	}
 	size := sizeOf(args)
-	cost := size + int64(24*len(args)+56)
-	t.bytes += cost
-	t.size.Store(t.bytes)
-	total, limit := t.total.Add(cost), t.limits.TotalInput.Load()
-	if t.bytes > t.limits.QueryBuffer.Load() || limit > 0 && total > limit {
-		return false
+	bytes := size + int64(argumentBytes*len(args)+56)
+	if t.bytes+bytes > t.limits.QueryBuffer.Load() {
+		return errInputLimit
 	}
+	if t.bytes+bytes > headroom.RequestLimit() || !t.queued.fits(bytes) {
+		t.queue, t.bytes, t.spoiled = nil, 0, true
+		t.queued.clear()
+		return errInputMemory
+	}
+	t.bytes += bytes
+	t.queued.add(bytes)
 	copied, text := make([][]byte, len(args)), make([]byte, 0, size)
 	for i, a := range args {
 		text = append(text, a...)
@@ -100,7 +105,7 @@ func (t *transactions) add(node *Node, args [][]byte, at *slotLocation) bool {
 	}
 	t.queue = append(t.queue, queuedCommand{node: node, args: copied, slot: at.slot, slots: at.slots})
 	t.db = t.dbAfter(&t.queue[len(t.queue)-1], t.db)
-	return true
+	return nil
 }
 
 // useSlots records the slots of a command in cluster mode. mayCross reports whether a transaction may
@@ -129,33 +134,44 @@ func (t *transactions) dbAfter(q *queuedCommand, db int) int {
 // detach ends the open transaction, and returns it. The keys stay watched.
 func (t *transactions) detach() transaction {
 	tx := t.transaction
-	t.total.Add(-tx.bytes)
-	t.size.Store(0)
+	t.queued.clear()
 	t.transaction = transaction{slot: -1}
 	return tx
 }
 
 // discard ends the transaction and the watch. No batch that uses the watch may be running.
 func (t *transactions) discard() {
-	t.watch.clear()
+	t.clearWatch()
 	t.detach()
 }
 
-// add watches keys of g. It records them even if that fails, because some may be watched by then.
-func (w *watching) add(g Group, db int, keys [][]byte) error {
-	if w.group = g; w.names == nil {
+// addWatch watches keys of g. It records them even if that fails, because some may be watched by
+// then.
+func (t *transactions) addWatch(g Group, db int, keys [][]byte) error {
+	w := &t.watch
+	if w.group = g; !t.watched.fits(namesCost(keys...)) {
+		w.refused = true
+		return errInputMemory
+	}
+	if w.names == nil {
 		w.names = map[watchedName]struct{}{}
 	}
+	var added int64
 	for _, key := range keys {
-		w.names[watchedName{db, string(key)}] = struct{}{}
+		before := len(w.names)
+		if w.names[watchedName{db, string(key)}] = struct{}{}; len(w.names) > before {
+			added += namesCost(key)
+		}
 	}
+	t.watched.add(added)
 	return g.Watch(&w.keys, db, keys)
 }
 
-// clear stops watching all keys. No batch that uses the watch may be running.
-func (w *watching) clear() {
-	if w.group != nil {
+// clearWatch stops watching all keys. No batch that uses the watch may be running.
+func (t *transactions) clearWatch() {
+	if w := &t.watch; w.group != nil {
 		w.group.Unwatch(&w.keys)
 		*w = watching{}
+		t.watched.clear()
 	}
 }

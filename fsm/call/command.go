@@ -44,6 +44,12 @@ type Command struct {
 	// Allocates, if set, is a closer estimate that takes the place of Needs. Needs remains the most that
 	// a script pays, so that scripts which a release ran stay within their budget.
 	Allocates func(*ReadCall, *Command) int64
+	// EstimatedFrom is the feature level from which Allocates applies, if it was added to a
+	// released command.
+	EstimatedFrom rules.Level
+	// ElementBytes is what each argument may add to the data beside its text, if that is more than
+	// for a member of a set.
+	ElementBytes int64
 	// MayNeed reports whether Needs can be above zero with these arguments. Nil means always. Set it
 	// for a frequent command, because each call of Needs allocates.
 	MayNeed func(args [][]byte) bool

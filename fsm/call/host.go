@@ -36,6 +36,8 @@ type Env struct {
 	Propagated   bool // The handler has specified its effects, so the command itself is not one.
 	Hits, Misses int64
 	Work         int64 // See ReadCall.AddWork.
+
+	held int64 // See ReadCall.Hold.
 }
 
 // Bind makes c run in env. It is for the machine, not for handlers.

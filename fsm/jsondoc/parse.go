@@ -1,6 +1,7 @@
 package jsondoc
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"hash/maphash" // Hashes only rule out duplicate names, so the seed affects no result.
@@ -45,6 +46,25 @@ func Parse(text []byte) (Value, error) {
 	return Value{text: strings.Clone(s)}, nil
 }
 
+// Growth bounds by how many bytes the canonical form of text is longer. Only numbers with an
+// exponent grow much: 1e15 becomes 1000000000000000.0. It decides whether a logged write runs, so a
+// change needs a feature level.
+func Growth(text []byte) (growth int) {
+	const perNumber = 14
+	for _, letter := range [...]byte{'e', 'E'} {
+		for at := 0; ; {
+			i := bytes.IndexByte(text[at:], letter)
+			if at += i + 1; i < 0 || at == len(text) {
+				break
+			}
+			if next := text[at]; at > 1 && isDigit(text[at-2]) && (isDigit(next) || next == '+' || next == '-') {
+				growth = min(growth+perNumber, MaxSize)
+			}
+		}
+	}
+	return growth
+}
+
 // view returns b as a string, which is valid only until b changes.
 func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
@@ -72,7 +92,7 @@ func (p *parser) fail(problem string) bool {
 // omit leaves in[start:at] out of the result. The caller may append a replacement to out.
 func (p *parser) omit(start int) {
 	if p.out == nil {
-		p.out = make([]byte, 0, len(p.in))
+		p.out = make([]byte, 0, len(p.in)+Growth(unsafe.Slice(unsafe.StringData(p.in), len(p.in))))
 	}
 	p.out, p.copied = append(p.out, p.in[p.copied:start]...), p.at
 }

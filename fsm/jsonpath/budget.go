@@ -24,6 +24,8 @@ var ErrBudget = errors.New("JSON operation exceeds the limit of 10000000 steps: 
 type Budget struct {
 	// Progress, if set, is told about all steps. It stops the work by returning an error.
 	Progress func(steps int64) error
+	// Memory, if set, is asked before a list of matches grows large.
+	Memory interface{ Hold(bytes int64) error }
 
 	spent    int64
 	err      error
@@ -71,4 +73,19 @@ func (b *Budget) Search(v jsondoc.Value, key jsondoc.Key) bool {
 		size *= 4
 	}
 	return b.Scan(size)
+}
+
+// matchBytes is what a match takes in a list, and in one number that its user derives from it.
+const matchBytes = 32
+
+// keep appends a match, unless memory is lacking.
+func (b *Budget) keep(list []jsondoc.Value, v jsondoc.Value) []jsondoc.Value {
+	const short = 1024
+	if n := len(list); n == cap(list) && n >= short && b.Memory != nil {
+		if b.Fail(b.Memory.Hold(2 * int64(n) * matchBytes)); b.err != nil {
+			return list
+		}
+		list = append(make([]jsondoc.Value, 0, 2*n), list...)
+	}
+	return append(list, v)
 }

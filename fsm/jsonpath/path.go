@@ -87,7 +87,7 @@ func (p *Path) AppendValues(dst []jsondoc.Value, root jsondoc.Value, b *Budget) 
 	}
 	w := walker{root: root, budget: b}
 	w.walk(root, p.segments, 0, func(v jsondoc.Value, _ int) bool {
-		dst = append(dst, v)
+		dst = b.keep(dst, v)
 		return b.Spend(matchSteps)
 	})
 	if b.err != nil {

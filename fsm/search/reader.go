@@ -93,6 +93,9 @@ func (x *Index) Open(serves func(slot uint16) bool, pause func() error) *Reader 
 	return r
 }
 
+// LimitMemory sets meter.Meter.Reserve.
+func (r *Reader) LimitMemory(reserve func(bytes int64) error) { r.m.Reserve = reserve }
+
 // Use calls read, closes the Reader, and returns its first error. A panic becomes an error, because a
 // Reader changes nothing.
 func (r *Reader) Use(read func(*Reader)) (err error) {

@@ -128,8 +128,12 @@ func (q *Query) reduceMatches(matches []Match, next func(read int64) error) (all
 		}
 		input := FullBudget
 		q.span.read(&rows, m.series.withBucket(q.openBucket(m)), &input)
-		if read += int64(FullBudget - input); input < 0 || !output.spend(r.add(rows)) {
-			return nil, read, errTooLarge
+		if read += int64(FullBudget - input); input < 0 {
+			return nil, read, q.span.tooLarge()
+		}
+		// The states are rebuilt when they grow, so they exist twice.
+		if added := r.add(rows); !output.spend(added) || !q.span.hold(2*8*(1+stateWidth)*added, &output) {
+			return nil, read, q.span.tooLarge()
 		}
 		all[first].rows = r.states
 	}

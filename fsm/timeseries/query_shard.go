@@ -53,6 +53,24 @@ type Match struct {
 	remote         bool    // Another shard serves that key.
 }
 
+// LimitMemory makes the query ask m before it allocates much.
+func (q *Query) LimitMemory(m interface{ Hold(bytes int64) error }) { q.span.Memory = m }
+
+// appendResult encodes a result for a part.
+func (q *Query) appendResult(b []byte, r *Result) ([]byte, error) {
+	const numberBytes = 10 // The longest encoding.
+	if size := len(b) + numberBytes*(len(r.rows.times)+len(r.rows.values)); size > cap(b) {
+		if size += len(b) / 2; !q.span.hold(size, new(Budget)) {
+			return nil, q.span.tooLarge()
+		}
+		b = append(make([]byte, 0, size), b...)
+	}
+	if b = r.appendTo(b); len(b) > maxPartBytes {
+		return nil, errTooLarge
+	}
+	return b, nil
+}
+
 // Select returns the series that pass all filters. The caller holds the shard's read lock.
 func (q *Query) Select(shard Shard) (matches []Match, err error) {
 	if q.kind == openBuckets {
@@ -125,10 +143,8 @@ func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
 	}
 	if q.reduces() {
 		all, _, err := q.reduceMatches(matches, func(int64) error { return pause() })
-		for i := range all {
-			if b = all[i].appendTo(b); len(b) > maxPartBytes {
-				return nil, errTooLarge
-			}
+		for i := 0; i < len(all) && err == nil; i++ {
+			b, err = q.appendResult(b, &all[i])
 		}
 		return b, err
 	}
@@ -138,11 +154,11 @@ func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
 			return nil, err
 		}
 		r, err := q.evaluate(m, &budget)
+		if err == nil {
+			b, err = q.appendResult(b, &r)
+		}
 		if err != nil {
 			return nil, err
-		}
-		if b = r.appendTo(b); len(b) > maxPartBytes {
-			return nil, errTooLarge
 		}
 	}
 	return b, nil

@@ -1,6 +1,7 @@
 package timeseries
 
 import (
+	"cmp"
 	"slices"
 )
 
@@ -27,6 +28,9 @@ func (b *Budget) spend(n int) bool {
 // A Range is a parsed TS.RANGE or TS.REVRANGE.
 type Range struct {
 	Latest bool
+	// Memory, if set, is asked before the rows grow large.
+	Memory interface{ Hold(bytes int64) error }
+	lacks  error // The error of Memory.
 
 	dialect  Dialect
 	from, to int64
@@ -80,9 +84,37 @@ const bytesPerStep = 64
 // Evaluate reads the range from a series.
 func (q *Range) Evaluate(s *Series, budget *Budget) (rows Rows, err error) {
 	if q.read(&rows, s, budget); *budget < 0 {
-		return Rows{}, errTooLarge
+		return Rows{}, q.tooLarge()
 	}
 	return rows, nil
+}
+
+// tooLarge returns the error for a budget that has become negative.
+func (q *Range) tooLarge() error { return cmp.Or(q.lacks, error(errTooLarge)) }
+
+// hold asks for memory, and exhausts the budget if it is lacking.
+func (q *Range) hold(bytes int, budget *Budget) bool {
+	if q.Memory != nil && q.lacks == nil {
+		q.lacks = q.Memory.Hold(int64(bytes))
+	}
+	if q.lacks != nil {
+		*budget = -1
+	}
+	return q.lacks == nil
+}
+
+// extend makes space for another row if the rows are full. It returns false if memory is lacking.
+func (q *Range) extend(rows *Rows, budget *Budget) bool {
+	n := len(rows.times)
+	if n < cap(rows.times) || n == 0 {
+		return true
+	}
+	if !q.hold(2*8*(n+len(rows.values)), budget) {
+		return false
+	}
+	rows.times = append(make([]int64, 0, 2*n), rows.times...)
+	rows.values = append(make([]float64, 0, 2*len(rows.values)), rows.values...)
+	return true
 }
 
 // read replaces the content of rows. It stops once the budget is negative.
@@ -93,6 +125,9 @@ func (q *Range) read(rows *Rows, s *Series, budget *Budget) {
 		r.filter = q
 	}
 	add := func(s Sample) bool {
+		if !q.extend(rows, budget) {
+			return false
+		}
 		rows.add(s)
 		return budget.spend(1) && int64(len(rows.times)) < q.count
 	}
@@ -175,6 +210,9 @@ func (q *Range) aggregate(rows *Rows, r *reader, from int64, budget *Budget) {
 			if cost = emptyCost; q.dialect.earlier {
 				cost = earlierEmptyCost
 			}
+		}
+		if !q.extend(rows, budget) {
+			return
 		}
 		budget.spend(cost * len(q.aggregators))
 		rows.times = append(rows.times, max(start+duration*q.halves/2, 0))

@@ -8,9 +8,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/process"
 )
 
 // scarceDivisor divides a budget's limit while the process is nearly out of memory.
@@ -45,16 +42,6 @@ func New(limit int64) *Budget {
 
 // Following returns a budget whose limit is the current result of a cheap function.
 func Following(limit func() int64) *Budget { return &Budget{follow: limit} }
-
-var machineMemory = sync.OnceValue(process.MachineMemory)
-
-// Memory returns the memory of the machine, or the container's current capacity if that is less.
-func Memory() int64 {
-	if machine := int64(machineMemory()); machine > 0 {
-		return min(machine, headroom.Capacity())
-	}
-	return headroom.Capacity()
-}
 
 // Used returns the sum of all shares.
 func (b *Budget) Used() int64 {

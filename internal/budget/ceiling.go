@@ -18,8 +18,8 @@ import (
 // allAllocated is the sum of Budget.allocated over the process.
 var allAllocated atomic.Int64
 
-// processCeiling bounds that sum, also on a machine without a limit that headroom can check.
-func processCeiling() int64 { return Memory() / 8 * 5 }
+// processCeiling bounds that sum.
+func processCeiling() int64 { return headroom.Capacity() / 8 * 5 }
 
 // recheckAfter is the age at which a refusal checks again whether memory is scarce.
 const recheckAfter = 50 * time.Millisecond

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// This file makes Go's garbage collector run before the process reaches its memory limit (that of
-// its container, or ulimit -v), where it would be killed or crash.
+// This file makes Go's garbage collector run before the process reaches its memory limit, where it
+// would be killed or crash.
 //
 // The runtime's memory limit covers only its own memory. Keys, strings and vectors are outside the
 // heap, so that limit must fall as they grow. Otherwise, the garbage of reads alone can fill a
@@ -21,7 +21,7 @@ func LimitHeap() {
 		return
 	}
 	limit, reserve := Capacity()/4*3, process.reserve()
-	if l := process.limits.Load(); l.memory > 0 {
+	if l := process.effective(); l.memory > 0 {
 		live, outside := heapSizes()
 		if l.addresses == 0 {
 			limit = max(limit, live+2*reserve) // Below the live heap, the collector would never rest.
@@ -37,15 +37,21 @@ func LimitHeap() {
 // heapSizes returns the live bytes at the last collection, and the resident bytes that the runtime
 // does not manage. The second is too low by the pages that the runtime has never touched.
 func heapSizes() (live, outside int64) {
-	samples := [...]metrics.Sample{
-		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	samples := [...]metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(samples[:])
 	_, resident := pages()
-	return int64(samples[0].Value.Uint64()), resident - int64(samples[1].Value.Uint64()-samples[2].Value.Uint64())
+	return int64(samples[0].Value.Uint64()), resident - runtimeBytes()
+}
+
+// runtimeBytes returns the memory that the runtime holds.
+func runtimeBytes() int64 {
+	samples := [...]metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples[:])
+	return int64(samples[0].Value.Uint64() - samples[1].Value.Uint64())
 }
 
 // Collect waits for a garbage collection if memory is short, or would be after the needed bytes.
-// Call it before any step that allocates and cannot be refused. Most calls only read the clock.
+// Call it before any step that allocates and cannot be refused. Most calls cost almost nothing.
 //
 // The runtime's limit is not enough: the runtime ignores it once collections take half of the
 // processor time, and growth outside the heap triggers none.
@@ -63,8 +69,11 @@ var started = time.Now()
 // fastestGrowth bounds the bytes that all goroutines together make resident in a nanosecond.
 const fastestGrowth = 32
 
+// shortestTimer is the shortest time for which a timer replaces the readings of the clock.
+const shortestTimer = 8 * time.Millisecond
+
 func (r *tracker) collectIfShort() {
-	if !r.limited() || int64(time.Since(started)) < r.safeUntil.Load() {
+	if r.fresh.Load() || int64(time.Since(started)) < r.safeUntil.Load() {
 		return
 	}
 	r.mu.Lock()
@@ -74,6 +83,13 @@ func (r *tracker) collectIfShort() {
 	if u.available() < r.reserve()/8*5 && int64(u.allocated-r.collected) > r.reserve()/8 {
 		r.collect()
 		r.collected = u.allocated
+	}
+	// Within half of this time, the process cannot use more than half of what is above its reserve.
+	if safe := time.Duration((u.available() - r.reserve()) / fastestGrowth); safe/2 >= shortestTimer {
+		if !r.fresh.Swap(true) {
+			time.AfterFunc(safe/2, func() { r.fresh.Store(false) })
+		}
+		return
 	}
 	r.safeUntil.Store(int64(time.Since(started)) + max(u.available(), r.reserve()/2)/fastestGrowth)
 }

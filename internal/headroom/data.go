@@ -1,9 +1,6 @@
 package headroom
 
-import (
-	"math"
-	"sync/atomic"
-)
+import "sync/atomic"
 
 // This file counts stored data against the process's memory limit, and tells callers how close that
 // limit is. Its thresholds refer to the reserve, the memory that is kept free for small
@@ -44,17 +41,13 @@ func committed() int64 {
 	return emptyServer + n + n/overheadShare
 }
 
-// Growth returns by how many bytes the data may grow before the caller must ask again. It is
-// math.MaxInt64 without a limit, and zero if memory is low.
+// Growth returns by how many bytes the data may grow before the caller must ask again. It is zero
+// if memory is low.
 func Growth() int64 {
-	switch r := process; {
-	case !r.limited():
-		return math.MaxInt64
-	case r.low(0):
+	if process.low(0) {
 		return 0
-	default:
-		return max(r.spare.Load()-r.reserve()/8*7, 0)
 	}
+	return max(process.spare.Load()-process.reserve()/8*7, 0)
 }
 
 // available returns the bytes that any allocation can get, also one outside the heap.
@@ -64,14 +57,14 @@ func (u usage) available() int64 { return u.left - u.held + u.idle/idleFragments
 // the caller should free what it can rebuild.
 func Exhausted() bool { return process.untilExhausted(0) < 0 }
 
-// Ample reports whether at least four times the reserve is left. It measures the process.
-func Ample() bool { return !process.limited() || process.remaining() >= 4*process.reserve() }
+// Ample reports whether at least four times the reserve was left at the last measurement.
+func Ample() bool { return process.last.Load().remaining() >= 4*process.reserve() }
 
-// Tight reports whether at most twice the reserve is left. It measures the process.
-func Tight() bool { return process.limited() && process.remaining() < 2*process.reserve() }
+// Tight reports whether at most twice the reserve is left.
+func Tight() bool { return Left() < 2*process.reserve() }
 
 // InReserve reports whether live data had taken a quarter of the reserve at the last measurement.
-func InReserve() bool { return process.limited() && process.reclaimable.Load() < process.reserve()/4*3 }
+func InReserve() bool { return process.reclaimable.Load() < process.reserve()/4*3 }
 
 // Spare returns how much the process can allocate after n bytes, and still be clearly short of
 // Exhausted. It is negative if n bytes do not fit. It is for work that can be abandoned, and is
@@ -80,8 +73,8 @@ func Spare(n int64) int64 { return process.untilExhausted(n + process.reserve()/
 
 // untilExhausted returns the distance to Exhausted after n more bytes have been allocated.
 func (r *tracker) untilExhausted(n int64) int64 {
-	if !r.limited() {
-		return math.MaxInt64
+	if bytes := r.last.Load().available()/2 - n - r.reserve(); bytes > 0 && r.fresh.Load() {
+		return bytes
 	}
 	left := func() int64 { return r.measure().available() - n - r.reserve()/2 }
 	if bytes := left(); bytes > 0 {
@@ -96,16 +89,11 @@ func (r *tracker) untilExhausted(n int64) int64 {
 	return left() - margin
 }
 
-// ScriptBudget returns how many bytes a script may allocate, or math.MaxInt64 without a limit. It is
-// a quarter of the free memory, because replies are copied, buffers grow, and garbage remains for
-// a while. It uses the last measurement, so it is cheap.
-func ScriptBudget() int64 {
-	if !process.limited() {
-		return math.MaxInt64
-	}
-	return max(process.reclaimable.Load(), process.reserve()/2) / 4
-}
+// ScriptBudget returns how many bytes a script may hold. It is a quarter of the free memory,
+// because replies are copied, buffers grow, and garbage remains for a while. It uses the last
+// measurement, so it is cheap.
+func ScriptBudget() int64 { return max(process.reclaimable.Load(), process.reserve()/2) / 4 }
 
-// Allowance returns how many bytes the commands of one log entry may allocate under a limit. It is
-// at least Asking, and covers what Take has just granted.
+// Allowance returns how many bytes the commands of one log entry may allocate. It is at least
+// Asking, and covers what Take has just granted.
 func Allowance() int64 { return max(process.reclaimable.Load()-process.reserve()/2, Asking) }

@@ -1,9 +1,14 @@
-// Package headroom tracks how much memory the process can still allocate, under ulimit -v or a
-// container's limit.
+// Package headroom is the meter of the process's memory. It tracks how much can still be allocated
+// under the lowest limit: that of the machine, the container, ulimit -v or the configuration.
 //
 // The Go runtime ends the process when an allocation fails. Code that needs a lot of memory
 // therefore asks first, with [Fits] or [Take], and rejects the request if there is not enough. A
 // reserve covers small allocations, which are not checked.
+//
+// The meter measures the process, and adds the reservations that are not allocated yet. A sum of
+// declared sizes would need no system calls, but would miss garbage, fragmentation, and every
+// allocation that nobody has declared. Its readings differ between replicas, so they must never
+// decide the effect of a log entry.
 package headroom
 
 import (
@@ -21,15 +26,10 @@ import (
 // Asking is the allocation size, in bytes, from which callers should check with Fits or Take.
 const Asking = 4 << 20
 
-// limits holds the process's memory limits in bytes. Zero means no limit.
-type limits struct {
-	addresses int64 // ulimit -v, which also counts unused address space.
-	memory    int64 // The cgroup's limit, which counts resident memory.
-}
-
 // A tracker decides which allocations fit under a process's limits. It is safe for concurrent use.
 type tracker struct {
 	limits    atomic.Pointer[limits]
+	ceiling   atomic.Int64 // limits.memory, or less if other processes use the machine's memory.
 	readUsage func(limits) usage
 	collect   func()
 
@@ -41,6 +41,9 @@ type tracker struct {
 
 	safeUntil   atomic.Int64 // When Collect must measure again, in nanoseconds.
 	reclaimable atomic.Int64 // What a collection would have left at the last measurement.
+
+	last  atomic.Pointer[usage] // The last measurement.
+	fresh atomic.Bool           // So much was free that the last measurement is still close enough.
 
 	turn    sync.Mutex   // Held while a step waits to begin.
 	running atomic.Int64 // The bytes of the steps that have begun.
@@ -66,34 +69,55 @@ type usage struct {
 }
 
 var process = func() *tracker {
-	l, _ := readLimits()
-	return (&tracker{readUsage: readUsage, collect: debug.FreeOSMemory}).limit(l)
+	l, available, _ := readLimits()
+	return (&tracker{readUsage: readUsage, collect: debug.FreeOSMemory}).limit(l, reachable(available))
 }()
 
-// limit sets the limits, and makes the next call of low measure the process. It returns r.
-func (r *tracker) limit(l limits) *tracker {
-	if r.limits.Store(&l); r.limited() {
-		r.measure()
-	} else {
-		scratch.Scarce.Store(false)
-	}
+// reachable returns the size to which the process can grow if the machine has that many bytes
+// available.
+func reachable(available int64) int64 {
+	_, resident := pages()
+	return resident + min(available, math.MaxInt64/2)
+}
+
+// limit sets the limits and the size that other processes leave for this one, and makes the next
+// call of low measure the process. It returns r.
+func (r *tracker) limit(l limits, reachable int64) *tracker {
+	// The kernel keeps a reserve too, so half of this process's is enough there.
+	r.ceiling.Store(min(l.memory, reachable+l.reserve()/2))
+	r.limits.Store(&l)
+	r.measure()
 	r.used.Store(r.reserve())
 	r.safeUntil.Store(0)
+	r.fresh.Store(false)
 	return r
 }
 
+// effective returns the limits, lowered to what other processes leave.
+func (r *tracker) effective() limits {
+	l := *r.limits.Load()
+	l.memory = r.ceiling.Load()
+	return l
+}
+
 func (r *tracker) measure() usage {
-	u := r.readUsage(*r.limits.Load())
+	u := r.readUsage(r.effective())
+	r.last.Store(&u)
 	r.reclaimable.Store(u.left + u.idle/idleFragments + u.garbage)
 	scratch.Scarce.Store(r.reclaimable.Load() < r.reserve()/2*3)
 	return u
 }
 
-// Limited reports whether there is a limit.
-func Limited() bool { return process.limited() }
+// recent is like measure for frequent callers. It needs no system call while much memory is free.
+func (r *tracker) recent() usage {
+	if r.fresh.Load() {
+		return *r.last.Load()
+	}
+	return r.measure()
+}
 
-// Left returns how many bytes the process can still allocate, or math.MaxInt64 without a limit.
-func Left() int64 { return process.remaining() }
+// Left returns how many bytes the process can still allocate.
+func Left() int64 { return process.recent().remaining() }
 
 // Fits reports whether a single allocation of n bytes fits.
 func Fits(n int64) bool { return process.grant(n) }
@@ -115,29 +139,11 @@ func Promised() int64 { return process.promised.Load() }
 // number of bytes that the caller has used since its last call.
 func Low(more int64) bool { return process.low(more) }
 
-func (r *tracker) limited() bool { return *r.limits.Load() != limits{} }
+func (r *tracker) reserve() int64 { return r.limits.Load().reserve() }
 
-// smallReserve is the reserve under small limits, because unchecked allocations do not shrink with them.
-const smallReserve = 8 * Asking
+func (r *tracker) remaining() int64 { return r.measure().remaining() }
 
-// reserve returns the bytes kept free for small allocations, stacks and the garbage collector.
-func (r *tracker) reserve() int64 {
-	least, both := int64(math.MaxInt64), r.limits.Load()
-	for _, l := range [2]int64{both.addresses, both.memory} {
-		if l > 0 {
-			least = min(least, l)
-		}
-	}
-	return max(least/16, min(least/8, smallReserve))
-}
-
-func (r *tracker) remaining() int64 {
-	if !r.limited() {
-		return math.MaxInt64
-	}
-	u := r.measure()
-	return max(u.left+u.idle/idleFragments, 0)
-}
+func (u usage) remaining() int64 { return max(u.left+u.idle/idleFragments, 0) }
 
 // idleFragments is the assumed number of fragments in usage.idle. An allocation must fit into one.
 const idleFragments = 3
@@ -146,20 +152,17 @@ const idleFragments = 3
 const collectAfterBytes = 16 << 20
 
 func (r *tracker) fits(n, promised, reserve int64) bool {
-	if !r.limited() {
-		return true
-	}
 	enough := func(u usage) bool {
 		// The size of the largest idle fragment is unknown, so estimate it.
 		return n+promised <= max(u.left-reserve, (u.left+u.idle-reserve)/idleFragments)
 	}
-	return enough(r.measure()) || r.afterCollection(enough)
+	return n < Asking && r.fresh.Load() && enough(*r.last.Load()) || enough(r.measure()) || r.afterCollection(enough)
 }
 
 // grant implements Fits. The bytes of a recent answer may not be resident yet, so if the two do not
 // fit together, it first gives the earlier caller time to use them.
 func (r *tracker) grant(n int64) bool {
-	if n < Asking || !r.limited() {
+	if n < Asking {
 		r.collectIfShort()
 		return r.fits(n, 0, r.reserve()/2) // The reserve is meant for small allocations.
 	}
@@ -198,7 +201,7 @@ func (r *tracker) afterCollection(enough func(usage) bool) bool {
 }
 
 func (r *tracker) low(more int64) bool {
-	if !r.limited() || r.used.Add(more) < r.reserve()/16 && !r.isLow.Load() {
+	if r.used.Add(more) < r.reserve()/16 && !r.isLow.Load() {
 		return false
 	}
 	r.used.Store(0)
@@ -216,7 +219,7 @@ func (r *tracker) low(more int64) bool {
 }
 
 func (r *tracker) take(n, reserve int64) bool {
-	before := r.promised.Add(n) - n // Also without a limit, because Give always subtracts.
+	before := r.promised.Add(n) - n
 	if r.fits(n, before, reserve) {
 		return true
 	}

@@ -3,6 +3,8 @@ package headroom
 import (
 	"math"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // fakeProcess is a process whose garbage goes with a collection.
@@ -18,7 +20,7 @@ func (p *fakeProcess) room(limit int64) *tracker {
 		p.idle, p.garbage = p.idle+p.garbage, 0
 	}, readUsage: func(l limits) usage {
 		return usage{left: l.addresses - p.taken, idle: p.idle, allocated: p.allocated}
-	}}).limit(limits{addresses: limit})
+	}}).limit(limits{addresses: limit}, 0)
 }
 
 // TestFits: a sixteenth stays free, garbage is collected before anything is refused, but not again for nothing.
@@ -76,7 +78,7 @@ func TestHeldCounts(t *testing.T) {
 	held, collections := int64(300<<20), 0
 	r := (&tracker{collect: func() { collections++; held = 0 }, readUsage: func(limits) usage {
 		return usage{left: 310 << 20, held: held, allocated: 800 << 20}
-	}}).limit(limits{memory: 1600 << 20})
+	}}).limit(limits{memory: 1600 << 20}, 1600<<20)
 	if r.low(20<<20) || collections != 1 {
 		t.Errorf("310 MB are left of which the heap holds 300: that is too little, or %d collections", collections)
 	}
@@ -85,15 +87,57 @@ func TestHeldCounts(t *testing.T) {
 	}
 }
 
-// TestWithoutLimit: then there is always room, and nobody looks.
-func TestWithoutLimit(t *testing.T) {
-	r := new(tracker).limit(limits{})
-	if !r.fits(math.MaxInt64, 0, r.reserve()) || !r.take(math.MaxInt64, r.reserve()) || r.low(math.MaxInt64) || r.remaining() != math.MaxInt64 {
-		t.Error("a process without a limit has too little")
+// TestAlwaysLimited checks the limits of the test's own process.
+func TestAlwaysLimited(t *testing.T) {
+	limit, source := Limit()
+	if limit <= 0 || limit > int64(MachineMemory()) || source == "" || Left() >= limit || Fits(limit) || !Fits(Asking) {
+		t.Errorf("the limit is %d bytes from %q, and %d are left", limit, source, Left())
 	}
-	if size, resident := pages(); size < resident || resident < 0 {
-		t.Errorf("this process has %d bytes of addresses and %d of memory", size, resident)
+	Configure(256 << 20)
+	if lower, source := Limit(); lower != 256<<20 || source != Directive || Fits(lower) {
+		t.Errorf("the configured limit is %d bytes from %q", lower, source)
 	}
+	Configure(math.MaxInt64)
+	defer Configure(0)
+	if got, _ := Limit(); got != limit {
+		t.Errorf("the configuration has raised the limit from %d to %d bytes", limit, got)
+	}
+}
+
+// TestOtherProcesses checks that memory which other processes hold is not granted.
+func TestOtherProcesses(t *testing.T) {
+	const machine, own = 8 << 30, 1 << 30
+	r := &tracker{collect: func() {}, readUsage: func(l limits) usage { return usage{left: l.memory - own} }}
+	for available, want := range map[int64]struct{ fits, low bool }{
+		6 << 30: {fits: true}, 2 << 30: {}, 300 << 20: {}, 100 << 20: {low: true},
+	} {
+		r.limit(limits{memory: machine}, own+available)
+		if fits, low := r.fits(3<<30, 0, r.reserve()), r.low(0); fits != want.fits || low != want.low {
+			t.Errorf("with %d bytes available, 3 GiB fit: %v, and memory is low: %v", available, fits, low)
+		}
+	}
+}
+
+// TestMeasuresRarelyWithMuchMemory counts the measurements that a second of small commands causes.
+func TestMeasuresRarelyWithMuchMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var measured int
+		r := (&tracker{readUsage: func(l limits) usage {
+			measured++
+			return usage{left: l.memory / 2}
+		}}).limit(limits{memory: 8 << 30}, 8<<30)
+		r.safeUntil.Store(math.MinInt64) // The clock of the bubble is before the start of the process.
+		for range 1000 {
+			r.collectIfShort()
+			if !r.grant(1<<20) || r.untilExhausted(1<<20) < 0 {
+				t.Fatal("1 MiB does not fit")
+			}
+			time.Sleep(time.Millisecond)
+		}
+		if measured < 10 || measured > 30 {
+			t.Errorf("the process was measured %d times", measured)
+		}
+	})
 }
 
 func TestDeletedDataIsCollectedWithoutAllocations(t *testing.T) {
@@ -102,16 +146,5 @@ func TestDeletedDataIsCollectedWithoutAllocations(t *testing.T) {
 	r.account(-p.garbage)
 	if !r.fits(200<<20, 0, r.reserve()) || r.low(0) || p.collections != 1 {
 		t.Errorf("memory is still short after %d collections", p.collections)
-	}
-}
-
-func TestTakeBeforeLimit(t *testing.T) {
-	r := (&fakeProcess{}).room(0)
-	if !r.take(1000<<20, r.reserve()) {
-		t.Fatal("refused without a limit")
-	}
-	r.promised.Add(-1000 << 20)
-	if r.limit(limits{addresses: 1600 << 20}); r.take(2000<<20, r.reserve()) {
-		t.Error("2000 MB were granted under a limit of 1600 MB")
 	}
 }

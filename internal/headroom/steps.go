@@ -32,5 +32,5 @@ func (r *tracker) begin(needed int64) (end func()) {
 // crowded reports whether other steps are running, and leave too little for that many bytes.
 func (r *tracker) crowded(bytes int64) bool {
 	others := r.running.Load()
-	return others > 0 && r.limited() && r.measure().available()-others-bytes < r.reserve()/2
+	return others > 0 && r.recent().available()-others-bytes < r.reserve()/2
 }

@@ -2,15 +2,40 @@ package headroom
 
 import (
 	"math"
+	"sync"
 	"time"
 )
 
-// This file follows the process's memory limits (ulimit -v and cgroups), which can change while it
-// runs, for example if its container is resized. The server derives its own limits from Capacity,
-// and recomputes them after a change (server/sizing.go).
+// This file follows the process's memory limits, which can change while it runs, for example if
+// its container is resized. The server derives its own limits from Capacity, and recomputes them
+// after a change (server/sizing.go).
 
 // startSize and startResident are the bytes that the process has before it loads any data.
 var startSize, startResident = pages()
+
+// Limit returns the process's lowest memory limit in bytes.
+func Limit() (int64, Source) { return process.limits.Load().lowest() }
+
+// Configure sets a limit of the process's own, or removes it if bytes is zero. Only the process
+// itself enforces it.
+func Configure(bytes int64) {
+	if configured.Swap(bytes) != bytes {
+		refresh()
+	}
+}
+
+// refreshing keeps an older reading of the limits from replacing a newer one.
+var refreshing sync.Mutex
+
+// refresh reads the limits, and keeps the old ones if that fails.
+func refresh() {
+	refreshing.Lock()
+	defer refreshing.Unlock()
+	if l, available, ok := readLimits(); ok {
+		process.limit(l, reachable(available))
+		LimitHeap()
+	}
+}
 
 // Capacity returns how many bytes the process could allocate under the current limits if it had
 // just started.
@@ -35,12 +60,8 @@ func Watch(stop <-chan struct{}, changed func()) {
 			return
 		case <-tick:
 		}
-		l, ok := readLimits()
-		if !ok {
-			continue
-		}
-		process.limit(l)
-		if LimitHeap(); l != known {
+		refresh()
+		if l := *process.limits.Load(); l != known {
 			known = l
 			changed()
 		}

@@ -21,7 +21,7 @@ type replyBudgets struct {
 	byNode sync.Map // Of *budget.Budget.
 }
 
-func replyLimit() int64 { return budget.Memory() / 6 }
+func replyLimit() int64 { return headroom.Capacity() / 6 }
 
 func (r *replyBudgets) of(node string) *budget.Budget {
 	b, ok := r.byNode.Load(node)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/shardrpc"
@@ -144,7 +145,7 @@ func New(n Node, o Options) *Coordinator {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
-	limit := func() int64 { return min(maxValues, budget.Memory()/16) }
+	limit := func() int64 { return min(maxValues, headroom.Capacity()/16) }
 	alive, cancel := context.WithCancel(context.Background())
 	return &Coordinator{n: n, opt: o, alive: alive, close: cancel, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{threshold: knob.LargeValue.Of(largeBytes)},
 		// Other nodes may still hold the numbers of an earlier process.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
-	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -68,13 +67,11 @@ func (d *partition) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey, li
 func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part, error) {
 	// To avoid transferring large values, Plan marks the keys of which a shard may send only a
 	// part, or which it may keep while it runs their commands itself. A shard reserves memory for
-	// only one copy of a kept value. Under a memory limit, SendSharedSources therefore makes it
-	// send the values that the transaction may copy several times.
+	// only one copy of a kept value. SendSharedSources therefore makes it send the values that
+	// the transaction may copy several times.
 	if m.Level.Has(rules.Delegation) {
 		fsm.Plan(keys, ops, func(key []byte) uint32 { return m.Slots[hashslot.Of(key)] })
-		if headroom.Limited() {
-			fsm.SendSharedSources(keys, ops)
-		}
+		fsm.SendSharedSources(keys, ops)
 	}
 	keys = fsm.AppendLinked(keys, linked, ops)
 	// Nodes at lower feature levels do not understand the flags NoValue (lock the key without

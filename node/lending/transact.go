@@ -50,7 +50,7 @@ func reserveKeyMemory(u *fsm.Unit) (release func(), ok bool) {
 	for i := range op.Tx {
 		args += len(op.Tx[i].Args)
 	}
-	if !headroom.Limited() || int64(args)*keyCost < headroom.Asking {
+	if int64(args)*keyCost < headroom.Asking {
 		return func() {}, true
 	}
 	need := int64(len(op.NeededKeys(fsm.MostDatabases))) * keyCost
@@ -281,14 +281,12 @@ func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatin
 		l.abortLocks(tx, r.participants)
 		return waited, errRetryNow
 	}
-	// If the process has a memory limit, the values that running transactions copy share a budget.
-	if headroom.Limited() {
-		own := size + copiedInPlace(loans, r.participants)
-		defer l.copying.Add(-own)
-		if l.copying.Add(own)-own > headroom.Allowance()/copyBudgetDivisor && own > negligibleCopy {
-			l.abortLocks(tx, r.participants)
-			return waited, errBacklog
-		}
+	// The values that running transactions copy share a budget.
+	own := size + copiedInPlace(loans, r.participants)
+	defer l.copying.Add(-own)
+	if l.copying.Add(own)-own > headroom.Allowance()/copyBudgetDivisor && own > negligibleCopy {
+		l.abortLocks(tx, r.participants)
+		return waited, errBacklog
 	}
 	r.loans, r.noWait = loans, to.group != parts[len(parts)-1].group
 	sent := time.Now() // The coordinating shard, too, may wait for locks before it refuses.

@@ -38,7 +38,7 @@ var fieldExpiryCommands = []*call.Command{
 }
 
 func expireCommand(name, unit, summary string, write func(*call.WriteCall), log func([][]byte, int64) [][]byte) *call.Command {
-	return &call.Command{Write: write, Log: log, Grows: true, Mutations: hpexpireatMutations, Level: rules.FieldExpiry, Spec: command.Spec{
+	return &call.Command{ElementBytes: timedFieldBytes, Write: write, Log: log, Grows: true, Mutations: hpexpireatMutations, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: name, Arity: -6, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",
@@ -318,3 +318,6 @@ func replyFieldTimes(c *call.ReadCall, base int64, seconds bool) {
 		}
 	}
 }
+
+// timedFieldBytes is the memory for a field with an expiry time, beside its name and value.
+const timedFieldBytes = 200

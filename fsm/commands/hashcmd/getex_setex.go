@@ -17,14 +17,14 @@ import (
 
 // fieldCommands read or write fields, and also change their expiry or delete them.
 var fieldCommands = []*call.Command{
-	{Write: hgetex, Log: logHgetex, Level: rules.FieldExpiry, Grows: true, Spec: command.Spec{
+	{Write: hgetex, ElementBytes: timedFieldBytes, Log: logHgetex, Level: rules.FieldExpiry, Grows: true, Spec: command.Spec{
 		Name: "HGETEX", Arity: -5, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",
 		Syntax:  "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]",
 		Summary: "Returns the values of fields of a hash, and sets or removes their expiry.",
 	}},
-	{Write: hsetex, Log: logHsetex, Level: rules.FieldExpiry, Spec: command.Spec{
+	{Write: hsetex, ElementBytes: timedFieldBytes, Log: logHsetex, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: "HSETEX", Arity: -6, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",

@@ -25,7 +25,9 @@ func (p missingPath) Error() string { return fmt.Sprintf("Path '%.256s' does not
 
 // failed replies with err unless it is nil, and reports whether it has.
 func failed(c *call.ReadCall, err error) bool {
-	if err != nil {
+	if errors.Is(err, call.ErrNoMemory) {
+		c.Error(err.Error())
+	} else if err != nil {
 		c.Error("ERR " + err.Error())
 	}
 	return err != nil

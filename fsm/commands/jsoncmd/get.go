@@ -27,7 +27,7 @@ func get(c *call.ReadCall) {
 	case len(paths) == 1 && paths[0].IsRoot() && l == layout{}:
 		replyCompact(c, !paths[0].Legacy(), d.root)
 	default:
-		var b jsonpath.Budget
+		b := jsonpath.Budget{Memory: c}
 		s, err := selectPaths(d.root, paths, &b)
 		if c.AddWork(b.Spent()); !failed(c, err) {
 			s.reply(c, l, replyLimit(d.root))
@@ -107,7 +107,7 @@ func mget(c *call.ReadCall) {
 	if !ok {
 		return
 	}
-	var b jsonpath.Budget
+	b := jsonpath.Budget{Memory: c}
 	keys := c.Args[1 : len(c.Args)-1]
 	found, slack := make([][]jsondoc.Value, len(keys)), int64(replySlack)
 	for i, key := range keys {

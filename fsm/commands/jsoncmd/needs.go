@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/jsondoc"
 	"github.com/quorate/quorate/fsm/jsonpath"
+	"github.com/quorate/quorate/rules"
 )
 
 // This file estimates the memory of JSON writes, so that one that would exhaust the process can be
@@ -22,7 +23,48 @@ import (
 
 const shortValue = 32
 
-func mayNeed(args [][]byte) bool { return len(args) > 3 && mayMultiply(args[2], args[3:]) }
+// longValue is the size from which the memory for parsing counts.
+const longValue = 4 << 10
+
+func mayNeed(args [][]byte) bool {
+	return len(args) > 3 && (mayMultiply(args[2], args[3:]) || totalSize(args[3:]) >= longValue)
+}
+
+// allocates implements call.Command.Allocates. It adds to Needs what the values gain by being
+// parsed.
+func allocates(c *call.ReadCall, cmd *call.Command) int64 {
+	copied := cmd.Needs(c, cmd)
+	if !c.Level().Has(rules.CountedMemory) {
+		return copied
+	}
+	size, growth := totalSize(c.Args[3:]), totalGrowth(c.Args[3:])
+	return copied + growth + (size+growth)/8 + min(copied*(growth*16/size)/16, mostCopied)
+}
+
+// mostCopied is the number of bytes that a whole budget can copy.
+const mostCopied = 10_000_000 * copiedBytesPerStep
+
+func totalGrowth(values [][]byte) (growth int64) {
+	for _, v := range values {
+		growth += int64(jsondoc.Growth(v))
+	}
+	return growth
+}
+
+// parsingBytes returns the temporary memory for parsing a command's values: their canonical text,
+// and a hash of each name. JSON.MSET also keeps a table of its keys.
+func parsingBytes(c *call.ReadCall) (size int64) {
+	const nameBytes, stagedBytes = 16, 128
+	for _, v := range c.Args[min(3, len(c.Args)):] {
+		if len(v) >= longValue {
+			size = max(size, int64(len(v))+int64(jsondoc.Growth(v))+nameBytes*int64(bytes.Count(v, []byte(`":`))))
+		}
+	}
+	for i := 1; i < len(c.Args) && call.IsWord(c.Args[0], "JSON.MSET"); i += 3 {
+		size += int64(len(c.Args[i])) + stagedBytes
+	}
+	return size
+}
 
 func mayMultiply(path []byte, values [][]byte) bool {
 	return mayMatchMany(path) && totalSize(values) > shortValue
@@ -71,7 +113,11 @@ func copiedBytes(c *call.ReadCall, key, path []byte, values [][]byte, b *jsonpat
 // of its text, and a change copies the leaf that it touches. The old leaves remain until the command
 // ends. At worst, each match, and each member of a merge patch, is in a leaf of its own.
 func rewrites(c *call.ReadCall) (size int64) {
-	const smallDocument, matchBytes = 256 << 10, 256
+	const matchBytes = 256
+	smallDocument := 256 << 10
+	if c.Level().Has(rules.CountedMemory) {
+		smallDocument, size = 4<<10, parsingBytes(c)
+	}
 	var b jsonpath.Budget
 	for i := 1; i+1 < len(c.Args) && (i == 1 || call.IsWord(c.Args[0], "JSON.MSET")); i += 3 {
 		e := c.Peek(c.Args[i])

@@ -61,7 +61,7 @@ func (in inspection) run(c *call.ReadCall, i int) {
 	if !ok {
 		return
 	}
-	var b jsonpath.Budget
+	b := jsonpath.Budget{Memory: c}
 	found, results := in.collect(p, d.Root(), &b)
 	if c.AddWork(b.Spent()); failed(c, b.Err()) {
 		return

@@ -187,6 +187,9 @@ func complete(all []*call.Command) []*call.Command {
 		if c.Write != nil {
 			c.Rewrites, c.Grows = rewrites, true
 		}
+		if c.Needs != nil {
+			c.Allocates = allocates
+		}
 		complete(c.Sub)
 	}
 	return all

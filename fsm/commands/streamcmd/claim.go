@@ -319,3 +319,26 @@ func insertID(c *call.Request, mark int, id keyspace.StreamID) {
 	copy(c.Buf[mark+len(head):], c.Buf[mark:end])
 	copy(c.Buf[mark:], head)
 }
+
+// autoClaimCount returns the COUNT of XAUTOCLAIM, or 0 if it has no valid one.
+func autoClaimCount(args [][]byte) (count int64) {
+	for i := 6; i+1 < len(args); i++ {
+		if call.IsWord(args[i], "COUNT") {
+			count, _ = strconv.ParseInt(string(args[i+1]), 10, 64) // The handler reports errors.
+		}
+	}
+	return count
+}
+
+// mayClaimMany implements call.Command.MayNeed for XAUTOCLAIM.
+func mayClaimMany(args [][]byte) bool { return autoClaimCount(args) > fewEntries }
+
+// claimBytes implements call.Command.Allocates for XAUTOCLAIM.
+func claimBytes(c *call.ReadCall, _ *call.Command) int64 {
+	if e := c.Peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindStream {
+		if g := e.Stream().Group(c.Args[2]); g != nil {
+			return min(autoClaimCount(c.Args), int64(g.Pending())) * pendingBytes
+		}
+	}
+	return 0
+}

@@ -225,17 +225,22 @@ func (c delivery) history(key []byte, s *keyspace.Stream, g *keyspace.StreamGrou
 	c.InsertArray(mark, int(n))
 }
 
+const (
+	// fewEntries is the count up to which a command's pending entries need no estimate.
+	fewEntries = 1000
+	// pendingBytes is the memory for a pending entry.
+	pendingBytes = 128
+)
+
 // mayDeliverMany implements call.Command.MayNeed for XREADGROUP.
 func mayDeliverMany(args [][]byte) bool {
-	const few = 1000
 	r, errText := parseStreamRead(args, true)
-	return errText == "" && !r.noAck && (r.count == 0 || r.count > few)
+	return errText == "" && !r.noAck && (r.count == 0 || r.count > fewEntries)
 }
 
 // deliveryBytes implements call.Command.Allocates for XREADGROUP. A pending entry can be several times
 // as large as the entry itself.
 func deliveryBytes(c *call.ReadCall, _ *call.Command) (bytes int64) {
-	const pendingBytes = 128 // With its effect.
 	r, _ := parseStreamRead(c.Args, true)
 	for i, key := range r.keys {
 		e := c.Peek(key)

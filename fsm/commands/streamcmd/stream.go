@@ -138,7 +138,7 @@ var streamCommands = []*call.Command{
 		Summary: "Transfers pending entries to another consumer.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Write: xautoclaim, Capture: call.ReadsEntries | call.Consumes, Grows: true, Spec: command.Spec{
+	{Write: xautoclaim, Allocates: claimBytes, MayNeed: mayClaimMany, EstimatedFrom: rules.CountedMemory, Capture: call.ReadsEntries | call.Consumes, Grows: true, Spec: command.Spec{
 		Name: "XAUTOCLAIM", Arity: -6, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "6.2.0", Complexity: "O(log N) for each entry looked at where N is the number of pending entries",

@@ -62,6 +62,7 @@ func query(c *call.ReadCall, kind timeseries.Kind) error {
 	if c.Shard().Partial {
 		return errSeveralShards
 	}
+	q.LimitMemory(c)
 	found, steps, err := q.Run(timeseries.Shard{
 		DB:     c.Database(),
 		Serves: func(uint16) bool { return true },

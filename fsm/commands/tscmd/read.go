@@ -86,6 +86,7 @@ func readRange(c *call.ReadCall, reverse bool) {
 
 func replyRange(c *call.ReadCall, q *timeseries.Range, s *timeseries.Series) {
 	budget := timeseries.FullBudget
+	q.Memory = c
 	rows, err := q.Evaluate(s, &budget)
 	c.Scanned(q.ScanSteps(s))
 	if c.AddWork(int64(timeseries.FullBudget - budget)); !failed(&c.Request, err) {

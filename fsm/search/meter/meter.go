@@ -6,7 +6,7 @@ package meter
 
 import "errors"
 
-// MaxBytes is the memory that a query may use in one shard, and again where its rows are merged.
+// MaxBytes is the memory that a query may use if its Meter has no Reserve.
 const MaxBytes = 512 << 20
 
 // ErrMemory means that a query has exceeded MaxBytes.
@@ -15,6 +15,7 @@ var ErrMemory = errors.New("The query needs more than 512 MiB of memory: narrow 
 const (
 	interval     = 512 // Units of work between calls of Pause.
 	bytesPerUnit = 32
+	unreserved   = 1 << 20
 )
 
 // A Meter belongs to one goroutine. After the first error, all of its methods return false. The zero
@@ -23,8 +24,12 @@ type Meter struct {
 	// Pause is called from Work. It may let writers run, and ends the query by returning an error.
 	Pause func() error
 
-	work, bytes int
-	err         error
+	// Reserve, if set, replaces MaxBytes. It is asked for more bytes whenever the query exceeds
+	// those that it has, beyond the first unreserved ones.
+	Reserve func(bytes int64) error
+
+	work, bytes, reserved int
+	err                   error
 }
 
 // Work counts units of roughly 100 ns, and reports whether the query may continue.
@@ -40,8 +45,13 @@ func (m *Meter) Scanned(bytes int) bool { return m.Work(1 + bytes/bytesPerUnit) 
 
 // Keep counts memory that the query retains, or frees if bytes is negative. It never pauses.
 func (m *Meter) Keep(bytes int) bool {
-	if m.bytes += bytes; m.bytes > MaxBytes {
-		m.Fail(ErrMemory)
+	switch m.bytes += bytes; {
+	case m.bytes <= m.reserved+unreserved || m.err != nil:
+	case m.Reserve != nil:
+		more := m.bytes + m.bytes/8 - m.reserved
+		m.reserved, m.err = m.reserved+more, m.Reserve(int64(more))
+	case m.bytes > MaxBytes:
+		m.err = ErrMemory
 	}
 	return m.err == nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/quorate/quorate/fsm/search/expr"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
@@ -33,10 +34,12 @@ import (
 
 // These limits apply to each node.
 const (
-	MaxCursors     = 1024
-	maxCursorBytes = 512 << 20
-	maxPageBytes   = 64 << 20
+	MaxCursors   = 1024
+	maxPageBytes = 64 << 20
 )
+
+// maxCursorBytes returns the most memory for the rows of all cursors of the node.
+func maxCursorBytes() int { return int(min(headroom.Capacity()/4, math.MaxInt)) }
 
 // nodeBits and randomBits add up to 53, so that an ID is exact in JavaScript.
 const nodeBits, randomBits = 18, 35
@@ -89,8 +92,11 @@ func (q *Queries) FirstPage(r *Result, user, index string, maxIdle time.Duration
 	c := &cursor{user: user, index: index, total: r.Total, count: r.CursorCount, withCount: r.WithCount}
 	c.prefixes, c.recheck = r.prefixes, r.Recheck
 	var encoded []byte
-	for i := n; i < len(r.Rows) && len(c.rows) <= maxCursorBytes; i++ {
+	for i, most := n, maxCursorBytes(); i < len(r.Rows) && len(c.rows) <= most; i++ {
 		encoded = expr.ListOf(r.Plan.Fields(r.Rows[i])...).Append(encoded[:0])
+		if size := len(c.rows) + len(encoded); size > cap(c.rows) && size > headroom.Asking/4 && !headroom.Fits(int64(size+size/4)) {
+			return p, errNoMemory
+		}
 		c.rows = wire.AppendBytes(c.rows, encoded)
 	}
 	c.bytes, c.idle = cap(c.rows), min(cmp.Or(time.Duration(r.CursorIdleMs)*time.Millisecond, maxIdle), maxIdle)
@@ -101,9 +107,9 @@ func (q *Queries) FirstPage(r *Result, user, index string, maxIdle time.Duration
 func (cs *cursors) add(c *cursor, node uint64) (id uint64, err error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if len(cs.open) == MaxCursors || cs.bytes+c.bytes > maxCursorBytes {
+	if len(cs.open) == MaxCursors || cs.bytes+c.bytes > maxCursorBytes() {
 		return 0, fmt.Errorf("Too many cursors: a node can keep %d, with %d MiB of rows. Finish or delete some, or load fewer fields",
-			MaxCursors, maxCursorBytes>>20)
+			MaxCursors, maxCursorBytes()>>20)
 	}
 	if cs.open == nil {
 		cs.open = map[uint64]*cursor{}

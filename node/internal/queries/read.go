@@ -60,7 +60,9 @@ func (r *Result) collect(ctx context.Context, a *attempt) error {
 	if err != nil {
 		return err
 	}
-	merger := pipeline.NewMerger(&r.Plan, &meter.Meter{Pause: func() error {
+	var memory reservation
+	defer memory.release()
+	merger := pipeline.NewMerger(&r.Plan, &meter.Meter{Reserve: memory.add, Pause: func() error {
 		if err := ctx.Err(); err != nil {
 			return transient{err}
 		}

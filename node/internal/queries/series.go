@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/timeseries"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
@@ -62,6 +63,8 @@ func (q *Queries) seriesParts(ctx context.Context, db int, kind timeseries.Kind,
 			cause = err
 		}
 		switch _, again := errors.AsType[transient](err); {
+		case err == nil && !partsFit(parts):
+			return nil, errNoMemory
 		case err == nil:
 			return parts, nil
 		case !again:
@@ -70,6 +73,16 @@ func (q *Queries) seriesParts(ctx context.Context, db int, kind timeseries.Kind,
 			return nil, outOfTime(cause, seriesTimeout)
 		}
 	}
+}
+
+// partsFit reports whether the process has the memory to decode the parts. A number takes eight
+// bytes then, and at least two on average in a part. A reduction copies them once more.
+func partsFit(parts [][]byte) bool {
+	var bytes int64
+	for _, part := range parts {
+		bytes += 2 * 4 * int64(len(part))
+	}
+	return bytes < headroom.Asking/4 || headroom.Fits(bytes)
 }
 
 // ServeSeries implements core.SvcSeries. It returns an error if another attempt may succeed.
@@ -95,7 +108,7 @@ func (q *Queries) ServeSeries(ctx context.Context, _ string, body []byte) ([]byt
 	case final:
 		return refuse(err.Error())
 	case errors.Is(err, store.ErrNoMemory):
-		return refuse("OOM the server has too little memory left for this query")
+		return refuse(errNoMemory.Error())
 	case err != nil:
 		return nil, err
 	}

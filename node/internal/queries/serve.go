@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -44,14 +45,16 @@ func (q *Queries) serveQuery(ctx context.Context, _ string, body []byte) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	answer, err := shardQuery{question: asked, g: g}.answer(ctx)
+	var memory reservation
+	defer memory.release()
+	answer, err := shardQuery{question: asked, g: g, memory: &memory}.answer(ctx)
 	switch _, final := errors.AsType[store.QueryError](err); {
 	case errors.Is(err, store.ErrOtherIndex):
 		return []byte{otherIndex}, nil
 	case errors.Is(err, store.ErrIndexBuilding):
 		return []byte{building}, nil
 	case errors.Is(err, store.ErrNoMemory):
-		return refuse("OOM the server has too little memory left for this query")
+		return refuse(errNoMemory.Error())
 	case final:
 		return refuse(err.Error())
 	case len(answer) > maxAnswerBytes:
@@ -63,7 +66,8 @@ func (q *Queries) serveQuery(ctx context.Context, _ string, body []byte) ([]byte
 // shardQuery is a question together with the shard that must answer it.
 type shardQuery struct {
 	*question
-	g *store.Group
+	g      *store.Group
+	memory *reservation
 	// suffices, if set, reports whether an index that is still being built can already answer.
 	suffices func(*search.Index) bool
 }
@@ -73,7 +77,11 @@ type shardQuery struct {
 func (s shardQuery) read(ctx context.Context, run func(*search.Reader)) ([]byte, error) {
 	wait := time.Duration(s.waitMs) * time.Millisecond
 	served, err := s.g.Search.Read(ctx, store.IndexRead{
-		IndexRef: s.IndexRef, Wait: wait, Incomplete: s.kind == info, Suffices: s.suffices, Run: run,
+		IndexRef: s.IndexRef, Wait: wait, Incomplete: s.kind == info, Suffices: s.suffices,
+		Run: func(r *search.Reader) {
+			r.LimitMemory(s.memory.add)
+			run(r)
+		},
 	})
 	return appendServed(served), err
 }
@@ -134,7 +142,7 @@ func (s shardQuery) rows(ctx context.Context, of *schema.Schema) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	return rows.Append(answer), nil
+	return rows.Append(slices.Grow(answer, int(s.memory.bytes))), nil
 }
 
 // tags answers FT.TAGVALS with the values of a tag field in this shard.

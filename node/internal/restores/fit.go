@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/slots"
 )
@@ -115,9 +114,5 @@ func (r *Restores) capacity() (bytes int64) {
 	for _, g := range r.n.Groups() {
 		bytes += g.Eviction.UsedMemory()
 	}
-	left := headroom.Left()
-	if total := int64(process.MachineMemory()); total > 0 {
-		left = min(left, total-bytes*3/2)
-	}
-	return bytes + max(left, 0)/3*2
+	return bytes + headroom.Left()/3*2
 }

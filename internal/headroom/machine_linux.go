@@ -1,14 +1,12 @@
-//go:build !linux
-
-package process
+package headroom
 
 import "golang.org/x/sys/unix"
 
 // MachineMemory returns the machine's memory in bytes.
 func MachineMemory() uint64 {
-	n, err := unix.SysctlUint64("hw.memsize")
-	if err != nil {
+	var s unix.Sysinfo_t
+	if unix.Sysinfo(&s) != nil {
 		return 0
 	}
-	return n
+	return uint64(s.Totalram) * uint64(s.Unit)
 }
