@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -280,7 +281,9 @@ func (b *Databases) apply(ctx context.Context, s *state.State, d *state.Database
 			}
 			set := []any{"CONFIG", "SET"}
 			for _, one := range host.OwnSettings(d, member, r.Dir) {
-				set = append(set, one[0], one[1])
+				if one[0] != "quorate-memory-limit" || !b.stillEvicts(ctx, s, d, member) {
+					set = append(set, one[0], one[1])
+				}
 			}
 			if _, err := b.operate(ctx, s, d, member, set); err != nil {
 				return err
@@ -288,6 +291,27 @@ func (b *Databases) apply(ctx context.Context, s *state.State, d *state.Database
 		}
 	}
 	return nil
+}
+
+// stillEvicts reports whether a member of a cache that has been shrunk holds too much data for its
+// new process limit, under which it would refuse writes. It then keeps the old limit until the next
+// change or restart.
+func (b *Databases) stillEvicts(ctx context.Context, s *state.State, d *state.Database, member *state.Member) bool {
+	limit := host.ProcessMemory(&d.Wanted)
+	if limit == 0 || d.Wanted.Eviction == "noeviction" {
+		return false
+	}
+	texts, err := b.command(ctx, s, d, member, []any{"INFO", "memory"})
+	if err != nil {
+		return false
+	}
+	number := func(name string) int64 {
+		_, rest, _ := strings.Cut(texts[0], "\n"+name+":")
+		text, _, _ := strings.Cut(rest, "\r")
+		n, _ := strconv.ParseInt(text, 10, 64) // A missing field counts as 0.
+		return n
+	}
+	return number("used_memory") > limit/2 && number("process_memory_limit") > limit
 }
 
 // finishDeletion removes a database from the state once no reachable machine has a server for it.

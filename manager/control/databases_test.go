@@ -311,3 +311,25 @@ func TestSurplusPrefersUnreachable(t *testing.T) {
 		}
 	}
 }
+
+// TestProcessLimitFollowsEviction shrinks a cache to 100 MiB, whose process limit is 712 MiB.
+func TestProcessLimitFollowsEviction(t *testing.T) {
+	for used, lowered := range map[int64]bool{200 << 20: true, 4 << 30: false} {
+		c, limit := clustertest.New(t, 1), ""
+		m := &controltest.Machines{Answer: func(_ *state.Database, _ *state.Member, command []any) (string, error) {
+			if i := slices.Index(command, any("quorate-memory-limit")); i > 0 {
+				limit = command[i+1].(string)
+			}
+			return fmt.Sprintf("# Memory\r\nused_memory:%d\r\nprocess_memory_limit:%d\r\n", used, int64(9<<30)), nil
+		}}
+		c.Set(t, func(s *state.State) {
+			s.Databases[1] = &state.Database{ID: 1, Release: "0.9.0", Wanted: state.Wanted{Size: 100 << 20, Eviction: "allkeys-lru"}}
+			s.AddMember(s.Databases[1], 1)
+			s.Leader = c.Machine()
+		})
+		b, d := &Databases{Cluster: c, Machines: m, Users: limited{}, Log: hclog.NewNullLogger()}, c.State().Databases[1]
+		if err := b.apply(t.Context(), c.State(), d, d.Members[0]); err != nil || (limit == fmt.Sprint(712<<20)) != lowered {
+			t.Errorf("with %d bytes of data, the limit is set to %q: %v", used, limit, err)
+		}
+	}
+}

@@ -109,7 +109,21 @@ func OwnSettings(d *state.Database, member *state.Member, dir string) [][2]strin
 	if w.Region.Name != "" && state.ReleaseFrom07(d.Release) {
 		all = append(all, [2]string{"quorate-region-open", map[bool]string{true: "yes", false: "no"}[w.Region.Open]})
 	}
+	if d.ID != state.System && state.ReleaseFrom09(d.Release) {
+		all = append(all, [2]string{"quorate-memory-limit", fmt.Sprint(ProcessMemory(w))})
+	}
 	return all
+}
+
+// ProcessMemory returns the memory limit of a database's servers in bytes, or 0 if it has none.
+// That is what a replica reserves, plus memory that any server may need briefly, for its clients
+// and for large commands. A witness gets as much, because it may have to load the data.
+func ProcessMemory(w *state.Wanted) int64 {
+	const shared, largest = 512 << 20, 1 << 60
+	if w.Memory() == 0 {
+		return 0
+	}
+	return 2*min(w.Memory(), largest) + shared
 }
 
 // RoleSettings returns the part of OwnSettings that depends on whether the member is a witness.

@@ -29,6 +29,10 @@ func (r Region) sameAs(other Region) bool {
 // directive quorate-region-open.
 func ReleaseFrom07(release string) bool { return releaseFrom(release, 7) }
 
+// ReleaseFrom09 reports whether a release of the server is 0.9.0 or later, and so knows the
+// directive quorate-memory-limit.
+func ReleaseFrom09(release string) bool { return releaseFrom(release, 9) }
+
 // The secret and the address are restricted because they are written to configuration files.
 var (
 	regionSecret  = regexp.MustCompile(`^[A-Za-z0-9+/=_.-]{16,256}$`)
