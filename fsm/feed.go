@@ -166,7 +166,7 @@ func (f *feed) append(db int, args [][]byte) {
 // grow makes space for n more bytes in a buffer. It returns false if the feed has overflowed.
 func (f *feed) grow(buf *[]byte, n int) bool {
 	size := len(*buf) + n
-	if size > cap(*buf) && size >= knob.LargeAllocation.Of(largeAllocation)/4 && !f.overflowed {
+	if size > cap(*buf) && size >= knob.LargeAllocation.Of(largeAllocation)/4 && !f.overflowed && f.spare != nil {
 		// The effects will be in the new buffer, in out, and in the buffer of a consumer.
 		if size += size / 4; f.spare(3 * int64(size)) {
 			*buf = append(make([]byte, 0, size), *buf...)

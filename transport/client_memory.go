@@ -91,7 +91,7 @@ func (s *Session) stateBytes() int64 {
 // evictableBytes returns what the session counts toward maxmemory-clients. It is safe for
 // concurrent use.
 func (s *Session) evictableBytes() int64 {
-	if s.auth.operator || strings.ContainsAny(s.published().flags, "eSL") {
+	if s.auth.operator || s.following.Load() || s.regionLink.Load() || strings.Contains(s.published().flags, "e") {
 		return 0
 	}
 	return s.in.size.Load() + s.in.queue.held.Load() + s.stateBytes() + s.out.queue.unsent.Load()

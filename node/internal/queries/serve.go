@@ -142,7 +142,7 @@ func (s shardQuery) rows(ctx context.Context, of *schema.Schema) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	return rows.Append(slices.Grow(answer, int(s.memory.bytes))), nil
+	return rows.Append(slices.Grow(answer, int(s.memory.asked))), nil
 }
 
 // tags answers FT.TAGVALS with the values of a tag field in this shard.

@@ -1,0 +1,132 @@
+package plain
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// TestMachineIsTheLimit sends a short transaction that needs more than any machine has, to nodes
+// without any other limit.
+func TestMachineIsTheLimit(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1})
+	limit := e2e.InfoNumber(t, c.Addr(0), "memory", "process_memory_limit")
+	if machine := e2e.InfoNumber(t, c.Addr(0), "memory", "total_system_memory"); limit <= 0 || limit > machine {
+		t.Fatalf("the limit is %d bytes, and the machine has %d", limit, machine)
+	}
+	conn := e2e.DialNode(t, c, 0)
+	e2e.Do(t, conn, "MULTI")
+	for i := range 2 * limit >> 29 { // The pages of such a string stay untouched, should it be created.
+		e2e.Do(t, conn, "SETBIT", fmt.Sprint(i), "4294967295", "1")
+	}
+	if reply, err := conn.Do("EXEC"); err != nil || !strings.Contains(string(reply.Str), "OOM") {
+		t.Errorf("EXEC replies %.100s, %v", oneLine(reply), err)
+	}
+}
+
+func TestConfiguredMemoryLimit(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Loopback: true,
+		Args: []string{"--quorate-memory-limit", "256mb"}})
+	n := limitedNode{Cluster: c, t: t}
+	if info := e2e.Text(t, c.Addr(0), "INFO", "memory"); !strings.Contains(info, "limit:268435456\r\nprocess_memory_limit_source:config") {
+		t.Errorf("INFO shows %s", info)
+	}
+	// The script allocates 500 MB, and holds 100 kB.
+	if got := e2e.Text(t, c.Addr(0), "EVAL", "local s = '' for i = 1, 1e4 do s = s .. 'abcdefghij' end return redis.call('APPEND', 'k', s)", "0"); got != "100000" {
+		t.Errorf("the script replies %s", got)
+	}
+	n.await("SETRANGE large 300000000 x", "OOM")
+	n.await("CONFIG SET quorate-memory-limit 1gb", "OK")
+	n.await("SETRANGE large 300000000 x", "300000001")
+}
+
+// survives sends a command, which may be refused, and returns the start of its reply.
+func (n limitedNode) survives(args ...string) string {
+	n.t.Helper()
+	reply, err := e2e.Ask(n.Addr(0), args...)
+	for i := range n.Len() {
+		e2e.Must(n.t, n.Node(i).Crashed())
+	}
+	if !strings.HasPrefix(string(reply.Str), "OOM ") {
+		e2e.Must(n.t, err)
+	}
+	return string(reply.Str)
+}
+
+const fillMegabyte = "EVAL redis.call('SET',KEYS[1],string.rep('x',1e6)) 1 fill{i}"
+
+func TestMemoryLimitCountsParsedDocuments(t *testing.T) {
+	n := startLimited(t)
+	n.pipeline(150, fillMegabyte)
+	if got := n.survives("JSON.SET", "j", "$", "["+strings.Repeat("1e15,", 2_500_000)+"0]"); !strings.HasPrefix(got, "OOM") {
+		t.Errorf("a document of 47 MB: %s", got)
+	}
+	if got := n.survives("JSON.SET", "j", "$", "["+strings.Repeat("1,", 2_500_000)+"0]"); got != "OK" {
+		t.Errorf("a document of 5 MB: %s", got)
+	}
+	n.restart()
+	n.await("JSON.ARRLEN j", "2500001")
+}
+
+func TestMemoryLimitCountsRows(t *testing.T) {
+	n := startLimited(t)
+	n.pipeline(1, "FT.CREATE i SCHEMA n NUMERIC")
+	n.pipeline(12_000, "HSET d{i} n {i} text "+strings.Repeat("x", 10_000))
+	n.pipeline(1, "TS.CREATE t LABELS a b")
+	n.survives("FT.SEARCH", "i", "*", "LIMIT", "0", "10000", "TIMEOUT", "60000")
+	n.survives("FT.AGGREGATE", "i", "*", "LOAD", "*", "TIMEOUT", "60000")
+	if got := n.survives("FT.SEARCH", "i", "*", "LIMIT", "0", "1000", "TIMEOUT", "60000"); got != "" {
+		t.Errorf("a result of 10 MB: %s", got)
+	}
+	for i := range 45 {
+		n.survives("EVAL", "for i = 1, 1e5 do redis.call('TS.ADD', 't', ARGV[1] * 1e5 + i, 1) end", "0", fmt.Sprint(i))
+	}
+	n.survives("TS.RANGE", "t", "-", "+")
+	n.survives("TS.MRANGE", "-", "+", "FILTER", "a=b")
+	n.survives("TS.MRANGE", "-", "+", "FILTER", "a=b", "GROUPBY", "a", "REDUCE", "avg")
+}
+
+func TestMemoryLimitCountsEffects(t *testing.T) {
+	n := startLimitedNodes(t, 3)
+	for i := range n.Len() {
+		e2e.Text(t, n.Addr(i), "CONFIG", "SET", "appendonly", "yes")
+	}
+	n.pipeline(5000, "XADD s * f v")
+	n.pipeline(1, "XGROUP CREATE s g 0")
+	if got := n.survives("XREADGROUP", "GROUP", "g", strings.Repeat("c", 200_000), "STREAMS", "s", ">"); got != "" {
+		t.Errorf("XREADGROUP: %s", got)
+	}
+	n.survives("SET", "k", "v")
+}
+
+func TestMemoryLimitCountsClients(t *testing.T) {
+	n, value := startLimited(t), strings.Repeat("x", 10_000)
+	var clients sync.WaitGroup
+	for range 40 {
+		conn := e2e.DialNode(t, n.Cluster, 0)
+		clients.Go(func() {
+			for i := range 1001 {
+				args := []string{"SET", "k", value}
+				if i == 0 {
+					args = []string{"MULTI"}
+				}
+				if reply, err := conn.Do(args...); err != nil || reply.IsError() && !strings.HasPrefix(string(reply.Str), "OOM ") {
+					t.Errorf("command %d: %s, %v", i, reply.Str, err)
+					return
+				}
+			}
+		})
+	}
+	clients.Wait()
+	watch := []string{"WATCH"}
+	for i := range 1_000_000 {
+		watch = append(watch, fmt.Sprint(i))
+	}
+	n.survives(watch...)
+	n.survives("SET", "large", strings.Repeat("x", 200<<20))
+	n.await("SET k v", "OK")
+}
