@@ -447,7 +447,7 @@ var table = []directive{
 			"Above the limit, the node disconnects the clients that hold the most, and counts them in " +
 			"`evicted_clients`. Replicas and clients with `CLIENT NO-EVICT ON` are exempt.",
 		differs: "A client that does not read its replies holds little memory, because its further " +
-			"commands wait. The memory of clients never counts toward `maxmemory`."},
+			"commands wait. A watched key or a subscription counts about 400 bytes. The memory of clients never counts toward `maxmemory`."},
 	{name: "maxmemory-samples", def: "5",
 		value: integer(1, maxInt, func(s *Settings) *int64 { return &s.MaxMemorySamples }),
 		doc:   "The number of keys sampled to choose one for eviction."},

@@ -64,8 +64,13 @@ func (m *Machine) Needs(op *Op) int64 {
 	return m.needs(op.Cmd, op.Args, op.DB, m.now)
 }
 
+// estimates reports whether the shard's feature level has the estimate for these arguments.
+func (m *Machine) estimates(cmd *Command, args [][]byte) bool {
+	return cmd.EstimatedFrom == nil || m.level.Has(cmd.EstimatedFrom(args))
+}
+
 func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
-	if m.level < cmd.EstimatedFrom {
+	if !m.estimates(cmd, args) {
 		return 0
 	}
 	if cmd.Allocates != nil && (cmd.MayNeed == nil || cmd.MayNeed(args)) {

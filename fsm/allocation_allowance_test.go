@@ -355,3 +355,43 @@ func TestDenyGrowthOfRewrites(t *testing.T) {
 		}
 	}
 }
+
+// TestManySmallAllocations runs transactions whose commands each add too little to have an
+// estimate.
+func TestManySmallAllocations(t *testing.T) {
+	for name, c := range map[string]struct{ prepare, repeated string }{
+		"HyperLogLogs": {"for i = 1, 9999 do redis.call('PFADD', 'h', i) end", "PFMERGE d%d h"},
+		"conversions":  {"for i = 1, 500 do redis.call('SADD', 's', i) end for i = 0, 499 do redis.call('COPY', 's', 's' .. i) end", "SADD s%d x"},
+		"deliveries": {"for i = 1, 200 do redis.call('XADD', 's', i, 1, 1) end for i = 0, 499 do redis.call('XGROUP', 'CREATE', 's', i, 0) end",
+			"XREADGROUP GROUP %d c COUNT 1000 STREAMS s >"},
+	} {
+		for allowance, fits := range map[int64]bool{2 << 20: false, 60 << 20: true} {
+			p := newPair(t, plain)
+			p.level = rules.Newest
+			p.apply(0, p.op("EVAL", c.prepare, "0"))
+			tx, before := Op{Slot: -1}, p.leader.ks.Used()
+			for i := range 500 {
+				tx.Tx = append(tx.Tx, p.op(strings.Fields(fmt.Sprintf(c.repeated, i))...))
+			}
+			reply := p.apply(0, Allowance(allowance), tx)
+			if refused := string(reply) == "-"+errTxNoMemory+"\r\n"; refused == fits || refused != (p.leader.ks.Used() == before) {
+				t.Errorf("%s with %d bytes: %.80q", name, allowance, reply)
+			}
+			p.compare()
+		}
+	}
+}
+
+// TestDeliveryFromManyStreams has a COUNT that is small for each stream, but not for all together.
+func TestDeliveryFromManyStreams(t *testing.T) {
+	for level, fits := range map[rules.Level]bool{rules.CountedMemory - 1: true, rules.CountedMemory: false} {
+		p := newPair(t, plain)
+		p.level = level
+		p.apply(0, p.op("EVAL", "for _, s in ipairs{'a', 'b', 'c'} do for i = 1, 999 do redis.call('XADD', s, i, 1, 1) end "+
+			"redis.call('XGROUP', 'CREATE', s, 'g', 0) end", "0"))
+		reply := p.apply(0, Allowance(200_000), p.op(strings.Fields("XREADGROUP GROUP g c COUNT 1000 STREAMS a b c > > >")...))
+		if (reply[0] == '*') != fits {
+			t.Errorf("at level %d: %.80q", level, reply)
+		}
+	}
+}

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/quorate/quorate/slots/hashslot"
+import (
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
 
 // This file estimates the memory that a transaction will allocate, so that it can be refused before
 // it exhausts the process. Every replica compares the estimate with the allowance, a budget that
@@ -58,6 +62,31 @@ func (o *Op) eachWrite(visit func(*Op)) {
 	})
 }
 
+// mayAddData reports whether a command can make the data grow.
+func mayAddData(cmd *Command) bool { return cmd.Flags.Has(command.DenyOOM) || cmd.Grows }
+
+// UnestimatedGrowth bounds what the commands of the batch's transactions may add to the data
+// although they have no estimate. Nothing else can stop a transaction between its commands, so its
+// entry needs an allowance if that much is not free.
+func (u *Unit) UnestimatedGrowth() (bytes int64) {
+	for i := range u.Ops {
+		if op := &u.Ops[i]; op.Tx != nil || op.Cmd != nil && Wraps(op.Cmd) {
+			op.eachWrite(func(op *Op) { bytes += unestimatedGrowth(op.Cmd) })
+		}
+	}
+	return bytes
+}
+
+// unestimatedGrowth allows for a command that creates a dense HyperLogLog, converts a compact
+// value, or delivers some entries of a stream. Strings grow only by their arguments, or have an
+// estimate.
+func unestimatedGrowth(cmd *Command) int64 {
+	if !mayAddData(cmd) || cmd.Group == "string" {
+		return 0
+	}
+	return 256 << 10
+}
+
 // checksEachStep reports whether a transaction, or a command that wraps several, needs a savepoint
 // because writeNeeds may be too low for it. That is so if a command with an estimate may use a
 // value that does not exist yet:
@@ -67,7 +96,7 @@ func (o *Op) eachWrite(visit func(*Op)) {
 //   - it finds keys by a pattern, as SORT does, after any write.
 //
 // A script also needs one when memory is nearly exhausted, because it is undone if the data has
-// grown.
+// grown. So does a transaction with so many commands that their small allocations may not fit.
 func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 	if m.allowance == 0 {
 		return false
@@ -76,10 +105,12 @@ func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 	// come from another key, as after RENAME or COPY.
 	const changed, moved = 1, 2
 	earlier, anyKey, undoable := map[string]int{}, false, true
+	var many int64
 	(&Op{Tx: steps}).eachWrite(func(op *Op) {
+		many += unestimatedGrowth(op.Cmd)
 		keys, sees := 0, 0
 		op.commandUses(seesValue, func(_ int, key []byte, _ Use) { keys, sees = keys+1, max(sees, earlier[string(key)]) })
-		if op.declaresNeeds() && m.level >= op.Cmd.EstimatedFrom {
+		if op.declaresNeeds() && m.estimates(op.Cmd, op.Args) {
 			// The needs of SETBIT and the like come from their arguments, and repeating them adds none.
 			copies := keys > 1 || op.Cmd.Rewrites != nil
 			dependent = dependent || anyKey || sees == moved || sees == changed && copies || op.looksUp() && len(earlier) > 0
@@ -96,7 +127,7 @@ func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 		// all. Otherwise, the transaction must run without a savepoint.
 		undoable = undoable && (!irreversible(op.Cmd) || !m.Scripting.spread(true) || m.KeyLoans.step.everywhere())
 	})
-	return dependent && undoable
+	return undoable && (dependent || m.runs.Has(rules.CountedMemory) && many >= largeAllocation && !m.allows(many))
 }
 
 // SendSharedSources adjusts the result of Plan for a cross-shard transaction that may copy one

@@ -201,7 +201,8 @@ func (h *scriptHost) lacksMemory(op *Op) bool {
 }
 
 // outgrows reports whether a command may add data, and the script has added all that its entry
-// allows. It leaves a quarter of the allowance for the script's own values.
+// allows. It leaves a quarter of the allowance for the script's own values. A savepoint has its own
+// check, which can refuse the script as a whole.
 func (h *scriptHost) outgrows(cmd *Command) bool {
 	m := h.read.m
 	if h.write == nil || !m.runs.Has(rules.CountedMemory) {
@@ -211,7 +212,7 @@ func (h *scriptHost) outgrows(cmd *Command) bool {
 		h.usedBefore = m.ks.Used()
 	}
 	added := max(m.ks.Used()-h.usedBefore, 0)
-	return (cmd.Flags.Has(command.DenyOOM) || cmd.Grows) && !m.allowsAfter(added/3, added)
+	return mayAddData(cmd) && (m.savepoint == nil || m.savepoint.wanted.final) && !m.allowsAfter(added/3, added)
 }
 
 // affords reports whether the script may allocate as much as its reply needs. It is asked only when the room for replies has to grow, and so

@@ -214,7 +214,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.Reserves() }) {
 		s.limits = append(s.limits, fsm.Known(g.machine.Ceiling(reservableMemory()), level)...)
 	}
-	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.NeedsAllowance() }) {
+	if g.needsAllowance(reqs) {
 		s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.Allowance(g.allowance(reqs))}, level)...)
 	}
 	s.estimates = len(s.limits) - general

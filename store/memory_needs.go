@@ -147,6 +147,7 @@ func mayOutgrow(reqs []*request, room int64) bool {
 	// value from its compact encoding.
 	const perByte, perConversion = 16, 64 << 10
 	for _, q := range reqs {
+		room -= q.unit.UnestimatedGrowth()
 		if ops := int64(len(q.unit.Ops)); q.unit.NeedsAllowance() || q.unit.Reserves() {
 			room -= ops * headroom.Asking
 		} else {
@@ -154,6 +155,19 @@ func mayOutgrow(reqs []*request, room int64) bool {
 		}
 	}
 	return room < 0
+}
+
+// needsAllowance reports whether an entry of reqs must tell the replicas how much memory is free.
+// The caller holds the shard's lock.
+func (s *shardState) needsAllowance(reqs []*request) bool {
+	var growth int64
+	for _, q := range reqs {
+		if q.unit.NeedsAllowance() {
+			return true
+		}
+		growth += q.unit.UnestimatedGrowth()
+	}
+	return growth >= headroom.Asking && growth > s.allowance(reqs)/2
 }
 
 // reservableMemory returns how much memory the commands of the next entry may reserve while they

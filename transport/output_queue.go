@@ -62,7 +62,7 @@ type outputQueue struct {
 	client    *connection
 	limit     func() outputLimit
 	lowMemory func(more int64) bool
-	grew      func(bytes int64) // Is told of large output; may be nil.
+	grew      func(bytes int64) // Is told of waiting messages; may be nil.
 
 	unsent  atomic.Int64 // All bytes, including those of the current write.
 	pending atomic.Int64 // The bytes of the current write.
@@ -112,7 +112,8 @@ func (q *outputQueue) notify(m *message) {
 	q.startSending()
 }
 
-// reportGrowth passes on the size of new output, unless the queue is small.
+// reportGrowth passes on the size of a new message, unless the queue is small. Replies have their
+// own budget, and count only if the janitor finds them unread.
 func (q *outputQueue) reportGrowth(n int) {
 	if q.unsent.Load() >= flushAt && q.grew != nil {
 		q.grew(int64(n))
@@ -234,7 +235,6 @@ func (q *outputQueue) write(progress func(n int), replies ...[]byte) {
 	defer q.mu.Unlock()
 	for _, b := range replies {
 		q.addReady(b)
-		q.reportGrowth(len(b))
 	}
 	q.held.moveTo(&q.ready)
 	q.enforceLimit(time.Now)

@@ -44,9 +44,9 @@ type Command struct {
 	// Allocates, if set, is a closer estimate that takes the place of Needs. Needs remains the most that
 	// a script pays, so that scripts which a release ran stay within their budget.
 	Allocates func(*ReadCall, *Command) int64
-	// EstimatedFrom is the feature level from which Allocates applies, if it was added to a
-	// released command.
-	EstimatedFrom rules.Level
+	// EstimatedFrom returns the feature level from which Allocates applies to these arguments. Set
+	// it if a release had no estimate for them.
+	EstimatedFrom func(args [][]byte) rules.Level
 	// ElementBytes is what each argument may add to the data beside its text, if that is more than
 	// for a member of a set.
 	ElementBytes int64

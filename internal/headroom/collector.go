@@ -21,7 +21,7 @@ func LimitHeap() {
 		return
 	}
 	limit, reserve := Capacity()/4*3, process.reserve()
-	if l := process.effective(); l.memory > 0 {
+	if l := process.effective.Load(); l.memory > 0 {
 		live, outside := heapSizes()
 		if l.addresses == 0 {
 			limit = max(limit, live+2*reserve) // Below the live heap, the collector would never rest.

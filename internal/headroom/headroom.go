@@ -29,7 +29,7 @@ const Asking = 4 << 20
 // A tracker decides which allocations fit under a process's limits. It is safe for concurrent use.
 type tracker struct {
 	limits    atomic.Pointer[limits]
-	ceiling   atomic.Int64 // limits.memory, or less if other processes use the machine's memory.
+	effective atomic.Pointer[limits] // Lower if other processes use the machine's memory.
 	readUsage func(limits) usage
 	collect   func()
 
@@ -83,8 +83,9 @@ func reachable(available int64) int64 {
 // limit sets the limits and the size that other processes leave for this one, and makes the next
 // call of low measure the process. It returns r.
 func (r *tracker) limit(l limits, reachable int64) *tracker {
-	// The kernel keeps a reserve too, so half of this process's is enough there.
-	r.ceiling.Store(min(l.memory, reachable+l.reserve()/2))
+	effective := l
+	effective.lower(reachable, Machine)
+	r.effective.Store(&effective)
 	r.limits.Store(&l)
 	r.measure()
 	r.used.Store(r.reserve())
@@ -93,15 +94,8 @@ func (r *tracker) limit(l limits, reachable int64) *tracker {
 	return r
 }
 
-// effective returns the limits, lowered to what other processes leave.
-func (r *tracker) effective() limits {
-	l := *r.limits.Load()
-	l.memory = r.ceiling.Load()
-	return l
-}
-
 func (r *tracker) measure() usage {
-	u := r.readUsage(r.effective())
+	u := r.readUsage(*r.effective.Load())
 	r.last.Store(&u)
 	r.reclaimable.Store(u.left + u.idle/idleFragments + u.garbage)
 	scratch.Scarce.Store(r.reclaimable.Load() < r.reserve()/2*3)
@@ -139,7 +133,7 @@ func Promised() int64 { return process.promised.Load() }
 // number of bytes that the caller has used since its last call.
 func Low(more int64) bool { return process.low(more) }
 
-func (r *tracker) reserve() int64 { return r.limits.Load().reserve() }
+func (r *tracker) reserve() int64 { return r.effective.Load().reserve() }
 
 func (r *tracker) remaining() int64 { return r.measure().remaining() }
 

@@ -109,7 +109,7 @@ func TestOtherProcesses(t *testing.T) {
 	const machine, own = 8 << 30, 1 << 30
 	r := &tracker{collect: func() {}, readUsage: func(l limits) usage { return usage{left: l.memory - own} }}
 	for available, want := range map[int64]struct{ fits, low bool }{
-		6 << 30: {fits: true}, 2 << 30: {}, 300 << 20: {}, 100 << 20: {low: true},
+		6 << 30: {fits: true}, 2 << 30: {}, 100 << 20: {}, 50 << 20: {low: true},
 	} {
 		r.limit(limits{memory: machine}, own+available)
 		if fits, low := r.fits(3<<30, 0, r.reserve()), r.low(0); fits != want.fits || low != want.low {

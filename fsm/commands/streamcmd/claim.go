@@ -333,6 +333,8 @@ func autoClaimCount(args [][]byte) (count int64) {
 // mayClaimMany implements call.Command.MayNeed for XAUTOCLAIM.
 func mayClaimMany(args [][]byte) bool { return autoClaimCount(args) > fewEntries }
 
+func claimLevel([][]byte) rules.Level { return rules.CountedMemory }
+
 // claimBytes implements call.Command.Allocates for XAUTOCLAIM.
 func claimBytes(c *call.ReadCall, _ *call.Command) int64 {
 	if e := c.Peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindStream {

@@ -235,7 +235,15 @@ const (
 // mayDeliverMany implements call.Command.MayNeed for XREADGROUP.
 func mayDeliverMany(args [][]byte) bool {
 	r, errText := parseStreamRead(args, true)
-	return errText == "" && !r.noAck && (r.count == 0 || r.count > fewEntries)
+	return errText == "" && !r.noAck && (r.count == 0 || r.count > fewEntries/int64(max(len(r.keys), 1)))
+}
+
+// deliveryLevel implements call.Command.EstimatedFrom. Earlier levels ignore the number of streams.
+func deliveryLevel(args [][]byte) rules.Level {
+	if r, _ := parseStreamRead(args, true); r.count == 0 || r.count > fewEntries {
+		return rules.First
+	}
+	return rules.CountedMemory
 }
 
 // deliveryBytes implements call.Command.Allocates for XREADGROUP. A pending entry can be several times

@@ -105,7 +105,7 @@ var streamCommands = []*call.Command{
 		Summary: "Returns the entries of streams after the given IDs.",
 		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
-	{Write: xreadgroup, Allocates: deliveryBytes, MayNeed: mayDeliverMany, Extents: readExtents(true), Capture: call.ReadsEntries | call.Consumes, Blocks: xreadgroupBlocks, Wait: resumedWait(true), Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Seeks: true, Grows: true, Spec: command.Spec{
+	{Write: xreadgroup, Allocates: deliveryBytes, MayNeed: mayDeliverMany, EstimatedFrom: deliveryLevel, Extents: readExtents(true), Capture: call.ReadsEntries | call.Consumes, Blocks: xreadgroupBlocks, Wait: resumedWait(true), Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Seeks: true, Grows: true, Spec: command.Spec{
 		Name: "XREADGROUP", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(4),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -138,7 +138,7 @@ var streamCommands = []*call.Command{
 		Summary: "Transfers pending entries to another consumer.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Write: xautoclaim, Allocates: claimBytes, MayNeed: mayClaimMany, EstimatedFrom: rules.CountedMemory, Capture: call.ReadsEntries | call.Consumes, Grows: true, Spec: command.Spec{
+	{Write: xautoclaim, Allocates: claimBytes, MayNeed: mayClaimMany, EstimatedFrom: claimLevel, Capture: call.ReadsEntries | call.Consumes, Grows: true, Spec: command.Spec{
 		Name: "XAUTOCLAIM", Arity: -6, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "6.2.0", Complexity: "O(log N) for each entry looked at where N is the number of pending entries",

@@ -130,3 +130,18 @@ func TestMemoryLimitCountsClients(t *testing.T) {
 	n.survives("SET", "large", strings.Repeat("x", 200<<20))
 	n.await("SET k v", "OK")
 }
+
+func TestMemoryLimitCountsLongTransactions(t *testing.T) {
+	n := startLimited(t)
+	n.pipeline(20_000, "PFADD h {i}")
+	conn := e2e.DialNode(t, n.Cluster, 0)
+	e2e.Do(t, conn, "MULTI")
+	for i := range 24_000 {
+		e2e.Do(t, conn, "PFMERGE", fmt.Sprint(i), "h")
+	}
+	if reply, err := conn.Do("EXEC"); err != nil || !strings.HasPrefix(string(reply.Str), "EXECABORT") {
+		t.Errorf("EXEC replies %.100s, %v", oneLine(reply), err)
+	}
+	n.restart()
+	n.await("DBSIZE", "1")
+}
