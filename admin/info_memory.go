@@ -84,10 +84,6 @@ func infoMemory(a *Admin, s *transport.Session, f *fields) {
 	f.add("allocator_resident", m.resident)
 	f.add("total_system_memory", headroom.MachineMemory())
 	f.add("total_system_memory_human", human(headroom.MachineMemory()))
-	processLimit, source := headroom.Limit()
-	f.add("process_memory_limit", processLimit)          // the lowest memory limit of the process, in bytes
-	f.add("process_memory_limit_source", string(source)) // where that limit comes from: machine, cgroup, ulimit or config
-	f.add("process_memory_free", headroom.Left())        // bytes that the process can still allocate, including its reserve
 	// Interpreters come and go with the scripts that run: no memory is theirs.
 	f.add("used_memory_lua", 0)
 	f.add("used_memory_vm_eval", 0)
@@ -122,6 +118,10 @@ func infoMemory(a *Admin, s *transport.Session, f *fields) {
 	f.add("active_defrag_running", 0)
 	f.add("lazyfree_pending_objects", 0)
 	f.add("lazyfreed_objects", lazyFreed(a))
+	processLimit, source := headroom.Limit()
+	f.add("process_memory_limit", processLimit)             // the lowest memory limit of the process, in bytes
+	f.add("process_memory_limit_source", string(source))    // where that limit comes from: machine, cgroup, ulimit or config
+	f.add("process_memory_free", headroom.Left())           // bytes that the process can still allocate, including its reserve
 	f.add("go_heap_alloc", m.heap.HeapAlloc)                // bytes allocated on the Go heap, including garbage
 	f.add("go_heap_sys", m.heap.HeapSys)                    // bytes of address space reserved for the Go heap
 	f.add("go_gc_runs", m.heap.NumGC)                       // garbage collections since startup

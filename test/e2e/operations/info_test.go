@@ -24,7 +24,7 @@ var leftOut = map[string]string{
 
 // ownField matches fields that come from later Redis versions or are specific to Quorate. They
 // follow the fields of redis-server 7.0.15.
-var ownField = regexp.MustCompile(`^(go|quorate|acl_access_denied)_|^client_.*_disconnections$|^(pubsub|watching)_clients$|^total_(watched|blocking)_keys`)
+var ownField = regexp.MustCompile(`^(go|quorate|acl_access_denied|process_memory)_|^client_.*_disconnections$|^(pubsub|watching)_clients$|^total_(watched|blocking)_keys`)
 
 // infoSection is a section of INFO: names and values in their order.
 type infoSection struct {
