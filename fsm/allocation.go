@@ -112,7 +112,7 @@ func (o *Op) StoredBytes() (bytes int64) {
 // HasDemand reports whether Machine.Demand or Machine.WriteBackBytes can be above zero for o.
 func (o *Op) HasDemand() (found bool) {
 	o.eachCommand(func(op *Op) { found = found || op.declaresNeeds() })
-	return found || o.Borrowed != nil
+	return found || o.Borrowed != nil || o.askedMemory() > 0
 }
 
 // Demand returns how many bytes the commands of op need in the current state: what all its writes
@@ -126,7 +126,7 @@ func (m *Machine) Demand(op *Op) int64 {
 			temporary = max(temporary, m.rewrites(op.Cmd, op.Args, op.DB))
 		}
 	})
-	return m.writeNeeds(op) + temporary
+	return max(m.writeNeeds(op)+temporary, op.askedMemory())
 }
 
 // rewrites returns how many bytes a write needs temporarily, while it builds a new version of a
@@ -140,14 +140,18 @@ func (m *Machine) rewrites(cmd *Command, args [][]byte, db int) int64 {
 	return cmd.Rewrites(&p.ReadCall)
 }
 
+// noMemory returns the error of an operation that does not fit.
+func (o *Op) noMemory() string {
+	if o.Tx != nil {
+		return errTxNoMemory
+	}
+	return errNoMemory
+}
+
 // Unaffordable replaces operation i, for which the process lacks memory, with an error reply.
 func (u *Unit) Unaffordable(i int) {
 	w := resp.Writer{}
-	if u.Ops[i].Tx != nil {
-		w.Error(errTxNoMemory)
-	} else {
-		w.Error(errNoMemory)
-	}
+	w.Error(u.Ops[i].noMemory())
 	u.Reply.Errors++
 	u.Ops[i] = Op{Raw: w.Buf, Slot: -1}
 }

@@ -187,7 +187,7 @@ func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) R
 		return Result{Status: status}
 	}
 	if (op.reaches() || m.renamesLinked(op) || m.allowance > 0 && Wraps(op.Cmd)) && m.mayRollBack([]Op{*op}) {
-		return m.runWithRollback(reply, errNoMemory, func() Result { return m.runCmd(op, reply, w, seed) })
+		return m.runWithRollback(op, reply, func() Result { return m.runCmd(op, reply, w, seed) })
 	}
 	return m.runCmd(op, reply, w, seed)
 }
@@ -206,7 +206,7 @@ func (m *Machine) runTx(op *Op, reply *resp.Writer, seed *Rand) Result {
 		return Result{Status: Refused}
 	}
 	if m.mayRollBack(tx) {
-		return m.runWithRollback(reply, errTxNoMemory, func() Result { return m.runSteps(tx, reply, seed) })
+		return m.runWithRollback(op, reply, func() Result { return m.runSteps(tx, reply, seed) })
 	}
 	return m.runSteps(tx, reply, seed)
 }

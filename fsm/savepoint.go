@@ -89,8 +89,8 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 
 // runWithRollback runs step under a savepoint. If step lacks keys or answers, its reply is replaced
 // with a request for them, and it is rolled back, either at once or with its batch of transactions.
-// If it exceeds the allowance, it is rolled back too, and replies with the error noMemory.
-func (m *Machine) runWithRollback(reply *resp.Writer, noMemory string, step func() Result) Result {
+// If it exceeds the allowance, it is rolled back too, and asks for more memory or fails.
+func (m *Machine) runWithRollback(op *Op, reply *resp.Writer, step func() Result) Result {
 	mark, errors := len(reply.Buf), reply.Errors
 	s := m.savepoint
 	if s == nil {
@@ -109,13 +109,16 @@ func (m *Machine) runWithRollback(reply *resp.Writer, noMemory string, step func
 		// rolled back too. KeyLoans.join reports that it must run again.
 		return result
 	}
-	if reply.Rewind(mark, errors); s.wanted.memory {
-		reply.Error(noMemory)
-		return Result{Status: Refused}
+	wanted := &s.wanted
+	if reply.Rewind(mark, errors); wanted.memory {
+		if wanted = m.moreMemory(op); wanted == nil {
+			reply.Error(op.noMemory())
+			return Result{Status: Refused}
+		}
 	}
 	// If the sender has asked for it, skip the rest of its batch, which would overtake the retry.
 	m.ordering.stop(StopOnWants)
-	return s.wanted.request(reply)
+	return wanted.request(reply)
 }
 
 // beginSavepoint opens a savepoint, and records the current state apart from the keys.

@@ -111,7 +111,10 @@ func (t *task) addAnswers(queries []fsm.Query) error {
 		return errQueries
 	}
 	for i := range queries {
-		reply := t.batch.AnswerQuery(&queries[i])
+		reply := []byte("+OK\r\n")
+		if !queries[i].ForMemory() {
+			reply = t.batch.AnswerQuery(&queries[i])
+		}
 		if t.queryBytes += len(reply); t.queryBytes > maxQueryBytes {
 			return errQueries
 		}

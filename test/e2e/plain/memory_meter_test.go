@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -144,4 +145,33 @@ func TestMemoryLimitCountsLongTransactions(t *testing.T) {
 	}
 	n.restart()
 	n.await("DBSIZE", "1")
+}
+
+// TestScriptExceedsPartOfShard lets a script add more data than its shard's part of the free memory.
+func TestScriptExceedsPartOfShard(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Loopback: true,
+		Args: []string{"--quorate-memory-limit", "256mb", "--quorate-initial-groups", "16"}})
+	n := limitedNode{Cluster: c, t: t}
+	e2e.Eventually(t, "the server has its shards", func() error {
+		if info := e2e.Text(t, c.Addr(0), "INFO", "quorate"); !strings.Contains(info, "shards:16") || !strings.Contains(info, "complete:yes") {
+			return errors.New(info)
+		}
+		return nil
+	})
+	const push = "local s = string.rep('x', 1000) for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], s) end"
+	conn := e2e.DialNode(t, c, 0)
+	conn.Send("EVAL", push, "1", "list", "30000")
+	conn.Send("RPUSH", "list", "last")
+	e2e.Must(t, conn.Flush())
+	for _, want := range []string{"nil", "30001"} {
+		reply, err := conn.Receive()
+		if e2e.Must(t, err); oneLine(reply) != want {
+			t.Errorf("the reply is %s, want %s", oneLine(reply), want)
+		}
+	}
+	const fill = "redis.call('DEL', KEYS[1]) for i = 1, 5000 do redis.call('SETBIT', '{list}' .. i, 8e5, 1) end"
+	if got := n.survives("EVAL", fill, "1", "list"); !strings.HasPrefix(got, "OOM ") {
+		t.Errorf("a script that adds 500 MB: %s", got)
+	}
+	n.await("LLEN list", "30001")
 }
