@@ -35,6 +35,7 @@ var sessionCommandLevels = map[rules.Level]string{
 		ft.alter ft.config ft.create ft.cursor ft.drop ft.dropindex ft.explain ft.explaincli
 		ft.hybrid ft.info ft.search ft.syndump ft.synupdate ft.tagvals`,
 	8: `stage`,
+	9: `halted`,
 }
 
 // commandLevels returns a function that finds the feature level that introduced a command.

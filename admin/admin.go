@@ -72,7 +72,7 @@ func (a *Admin) Commands() []*transport.Command {
 		a.saveCommand(), a.bgsaveCommand(), a.lastsaveCommand(), a.shutdownCommand(),
 		lolwutCommand(a.Config), a.pfselftestCommand(),
 		a.slowlogCommand(), a.Large().commandlogCommand(), a.latencyCommand(), a.memoryCommand(), a.moduleCommand(), a.ACL().aclCommand(), a.bgrewriteaofCommand(),
-		changesCommands{a}.command(), stageCommands{a}.command(), regions.Command(func() *regions.Regions { return a.Regions }))
+		changesCommands{a}.command(), stageCommands{a}.command(), haltedCommands{a}.command(), regions.Command(func() *regions.Regions { return a.Regions }))
 	all = append(all, searchCommands(a)...)
 	all = append(all, seriesCommands(a)...)
 	if a.Config != nil && !a.Config.Current().ClusterEnabled {

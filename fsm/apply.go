@@ -21,6 +21,7 @@ import (
 // A *DivergedError means that the state differs from that of the proposing replica. A *PanicError
 // means that a handler panicked.
 func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
+	data = Amend(m.leftOut, index, data)
 	h, body, err := ParseHeader(data)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", index, err)

@@ -45,6 +45,8 @@ type Machine struct {
 	// These are fixed when the machine is created.
 	slotted bool            // Clients see hash slots; Options.Cluster.
 	skip    map[Poison]bool // Commands that are skipped because they panicked.
+	leftOut []Poison        // Operations that an operator has removed from their entries.
+	trace   func(int)       // Options.Trace.
 	scratch *scratch        // Set if the machine holds only copies of other shards' values.
 
 	recent recentChains
@@ -208,8 +210,10 @@ type Options struct {
 	Tracker   Tracker
 	// Messages, if set, is used instead of Events and Publish.
 	Messages Messages
-	// Skip lists the commands to skip because they panicked earlier.
+	// Skip lists the commands to skip because they panicked earlier, and the results of LeaveOut.
 	Skip []Poison
+	// Trace, if set, receives the LoggedOp.Number of each operation that Apply parses, before it runs.
+	Trace func(operation int)
 	// Memory holds the memory limit. Nil means no limit.
 	Memory *Memory
 	// Share returns the shard's share of l.Max, which is positive, if its data takes used bytes and
@@ -291,8 +295,8 @@ func New(o Options) *Machine {
 	if o.Cluster || o.Shard {
 		m.owned = &SlotSet{}
 	}
-	if len(o.Skip) > 0 {
-		m.skip = map[Poison]bool{}
+	if m.trace = o.Trace; len(o.Skip) > 0 {
+		m.skip, m.leftOut = map[Poison]bool{}, LeftOut(o.Skip)
 		for _, p := range o.Skip {
 			m.skip[p] = true
 		}

@@ -25,6 +25,10 @@ type Poison struct {
 	Index  uint64 `json:"index"`
 	Step   int    `json:"step"`
 	Origin uint64 `json:"origin,omitempty"`
+
+	// Instead of Step, these name a whole operation in the entry with this hash. See LeaveOut.
+	Operation int    `json:"operation,omitempty"`
+	Digest    uint64 `json:"digest,omitempty"`
 }
 
 // PanicError is what Apply returns when a handler has panicked. The machine is

@@ -18,6 +18,7 @@ type logRun struct {
 	nobody *resp.Writer
 	seed   Rand
 	last   uint64 // The index of the previous entry.
+	number int    // The LoggedOp.Number of the current operation.
 
 	// These describe the current section, which is the part of the entry that belongs to a receipt.
 	receipt *Receipt // Nil outside a section.
@@ -27,6 +28,10 @@ type logRun struct {
 
 // run runs an operation, or handles a ticket line.
 func (l *logRun) run(op *Op) {
+	if l.m.trace != nil && len(op.Raw) == 0 {
+		l.number++
+		l.m.trace(l.number)
+	}
 	if len(op.Tx) > 0 && op.Tx[0].Cmd == backCommand && l.receipt == nil {
 		l.begin(l.m.receipts.find(xxhash.Sum64(op.Tx[0].Args[1])), nil, 0)
 	}

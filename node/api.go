@@ -68,6 +68,7 @@ var (
 type (
 	Compared    = storage.Compared
 	Files       = storage.Files
+	Halts       = storage.Halts
 	LogPosition = storage.LogPosition
 	Place       = storage.Place
 	Repair      = storage.Repair

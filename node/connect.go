@@ -53,6 +53,7 @@ func newNode(o Options) *Node {
 	n.Reads = routing.NewReads(c, n.leaders, n.Forwarder, &n.Router, &n.Health, &n.PubSub)
 
 	n.Repair = storage.NewRepair(c, n.replicas)
+	n.Halts = storage.NewHalts(c, n.replicas, &n.Repair, &n.Startup)
 	n.Files = storage.NewFiles(c, n.replicas, n.Forwarder, &n.Router, &n.Reads)
 
 	n.Leadership = placement.NewLeadership(w, n.leaders, steps, n.Forwarder, &n.Health)

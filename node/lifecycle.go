@@ -80,7 +80,7 @@ func (n lifecycle) OpenMux() (err error) {
 func (n lifecycle) BeginClustered() {
 	// They exit when the node stops, and Close waits for them.
 	for _, loop := range []func(){n.Bootstrap.FormOrJoin, n.Addresses.AddressLoop, n.reconcileLoop, n.Placement.RedundancyLoop, n.Security.ProofLoop,
-		n.Leadership.LinkLoop, n.evictions.Run} {
+		n.Leadership.LinkLoop, n.evictions.Run, n.Halts.ResumePromises} {
 		n.core.Spawn(loop)
 	}
 }

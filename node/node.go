@@ -69,6 +69,7 @@ type Node struct {
 	Moves       Moves
 	Slots       Slots
 	Repair      Repair
+	Halts       *Halts
 	Files       Files
 	Router      Router
 	Startup     Loading

@@ -56,6 +56,12 @@ func (n *Node) openGroupOnce(group uint32, life int, members []raft.Server) erro
 	if err != nil {
 		return err
 	}
+	if o.Watch, err = n.Halts.Await(group, files); err == nil {
+		o.Machine.Skip, err = n.Repair.LoadPoison(group) // An operator may have added to it meanwhile.
+	}
+	if err != nil {
+		return errors.Join(err, files.Close())
+	}
 	if life > 1 {
 		members = nil // The group was already bootstrapped.
 	}

@@ -26,6 +26,7 @@ func (n *Node) offerServices() {
 	n.Health.RegisterServices()
 	n.Clock.RegisterServices()
 	n.Repair.RegisterServices()
+	n.Halts.RegisterServices()
 	n.delivery.Offer()
 	n.Forwarder.Offer()
 	n.Lending.Offer()
@@ -118,6 +119,7 @@ var _ = map[byte]struct{}{
 	core.SvcPauseWrites: {}, core.SvcSnapshotting: {}, forward.SvcHeldUnit: {},
 	forward.SvcHold: {}, forward.SvcLetGo: {}, forward.SvcShard: {},
 	forward.SvcShardChanged: {}, core.SvcCaughtUp: {}, core.SvcAdvance: {}, core.SvcLags: {},
+	core.SvcHalted: {},
 	// Package forward.
 	41: {}, 42: {}, 43: {}, 44: {},
 	// Package delivery.

@@ -24,7 +24,13 @@ import (
 type groupFSM struct{ g *Group }
 
 // Apply implements raft.FSM.
-func (f groupFSM) Apply(l *raft.Log) any { return f.g.applyEntry(l) }
+func (f groupFSM) Apply(l *raft.Log) any {
+	watch, replayTo := f.g.opt.Watch, f.g.Startup.replayTo
+	watch.Begin(l.Index, l.Index <= replayTo)
+	applied, err := f.g.applyEntry(l)
+	watch.End(l.Index, applied, l.Index < replayTo)
+	return err
+}
 
 // Snapshot implements raft.FSM.
 func (f groupFSM) Snapshot() (raft.FSMSnapshot, error) { return f.g.beginSnapshot() }
@@ -33,13 +39,13 @@ func (f groupFSM) Snapshot() (raft.FSMSnapshot, error) { return f.g.beginSnapsho
 func (f groupFSM) Restore(rc io.ReadCloser) error { return f.g.restore(rc) }
 
 // applyEntry applies a committed entry and notifies the parts of the group.
-func (g *Group) applyEntry(l *raft.Log) any {
+func (g *Group) applyEntry(l *raft.Log) (applied bool, err error) {
 	g.Snapshots.pause.enter()
 	defer g.Snapshots.pause.leave()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.unusable != nil || l.Index <= g.machine.Index() {
-		return nil // unusable, or the snapshot already includes the entry
+		return false, nil // unusable, or the snapshot already includes the entry
 	}
 	// If this replica proposed the entry, find the batches of its clients.
 	var units []*fsm.Unit
@@ -58,7 +64,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	start := time.Now()
 	if err := g.machine.Apply(l.Index, data, units); err != nil {
 		g.stopApplying(err)
-		return err
+		return false, err
 	}
 	g.applyTime.Store(int64(time.Since(start)))
 	defer g.applyWaiters.notify()
@@ -92,7 +98,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	}
 	g.expiry.sweepWaited()
 	g.Snapshots.noteEntry(len(l.Data))
-	return nil
+	return true, nil
 }
 
 // stopApplying handles an entry that could not be applied. If OnPanic or OnDiverged can recover

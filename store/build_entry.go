@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/scratch"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/store/fault"
 )
 
 // This file builds a shard's next Raft entry from the queued requests, each of which is a batch of
@@ -222,7 +223,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)
 	// Every replica must run scripts with the primary's settings and time.
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.RunsScript() || q.unit.RecordsScript() }) {
-		s.limits = slices.Concat(s.limits, g.machine.Scripting.Renamed(), g.machine.Scripting.Budget(headroom.ScriptBudget()), g.machine.Scripting.AnyKey(),
+		s.limits = slices.Concat(s.limits, g.machine.Scripting.Renamed(), g.machine.Scripting.Budget(fault.ScriptBudget(headroom.ScriptBudget())), g.machine.Scripting.AnyKey(),
 			[]fsm.Op{fsm.ScriptTime(microsWithin(now))})
 		s.limits = fsm.Known(s.limits, level)
 	}

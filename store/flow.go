@@ -295,6 +295,7 @@ func (f *flow) read(q *flowRequest, first bool) error {
 				return err
 			}
 		}
+		f.logs.amend(l)
 		q.args.Entries, q.end = append(q.args.Entries, l), position{i, l.Term}
 		q.bytes += max(size, int64(len(l.Data)))
 	}

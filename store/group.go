@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/deathwatch"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/rules"
@@ -25,6 +26,8 @@ type GroupOptions struct {
 	Begun *fsm.Machine
 	// Loading receives the progress of loading. It may be nil.
 	Loading *Loading
+	// Watch learns which entry is being applied. It may be nil.
+	Watch *deathwatch.Watch
 
 	MaxEntryBytes int // an entry is closed at this size; default 1 MiB
 	// Gather is the longest wait for the clients of the previous entry to send more commands. The
@@ -122,6 +125,7 @@ func (o *GroupOptions) completeMachine() {
 	o.Machine.Micros = func() int64 { return microsWithin(wall()) }
 	o.Machine.Spools = spoolsIn(o.Replica.Files, o.Replica.Disk)
 	o.Machine.Loaded, o.Machine.Ahead = &o.Loading.LoadProgress, ahead
+	o.Machine.Trace = o.Watch.Operation
 }
 
 // LatencyEvent is the name of an event in Redis's LATENCY command.
@@ -242,7 +246,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 			return nil, err
 		}
 	}
-	o.Replica.FSM = groupFSM{g}
+	o.Replica.FSM, o.Replica.LeftOut = groupFSM{g}, fsm.LeftOut(o.Machine.Skip)
 	o.Replica.OnLeader = g.onLeader
 	o.Replica.OnFollower = g.onFollower
 	// NewRaft restores the newest snapshot through g before it returns.
@@ -297,6 +301,7 @@ func (g *Group) Close() error {
 	neighbors.Delete(g.Replica)
 	g.closeErr = g.Replica.Close()
 	g.wg.Wait()
+	g.opt.Watch.Close()
 	g.Eviction.used.Store(0)
 	g.Eviction.report(0)
 	g.sizes.note(0)

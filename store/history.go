@@ -43,8 +43,8 @@ func (h History) HeardPrimaryWithin(d time.Duration) bool {
 	return time.Since(h.g.raft.LastContact()) < d+h.g.beatPause()
 }
 
-// Entries returns the range of entries that are both committed and stored in the local log. If
-// there are none, first is greater than last.
+// Entries returns the range of entries that are both applied and stored in the local log. If there
+// are none, first is greater than last. An entry can still change until it is applied (fsm.LeaveOut).
 func (h History) Entries() (first, last uint64, err error) {
 	last = h.g.raft.AppliedIndex()
 	if first, err = h.g.logs.FirstIndex(); err != nil {
@@ -54,7 +54,10 @@ func (h History) Entries() (first, last uint64, err error) {
 	if first == 0 || stored == 0 {
 		return last + 1, last, err // No entry follows the snapshot.
 	}
-	return first, min(last, stored), err
+	if last = min(last, stored); h.g.lacks(last) {
+		last = min(last, max(h.g.applied(), first-1))
+	}
+	return first, last, err
 }
 
 // ErrEntryGone is returned for an entry that was deleted from the log.
@@ -72,6 +75,7 @@ func (h History) Entry(index uint64) (term uint64, data []byte, err error) {
 	if l.Type != raft.LogCommand {
 		return l.Term, nil, nil
 	}
+	h.g.logs.amend(&l)
 	return l.Term, fsm.Effective(l.Data, l.Term), nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
 )
 
@@ -48,6 +49,7 @@ type overlapLog struct {
 
 	appended atomic.Uint64                 // the last entry, before the library knows it; 0 after a deletion
 	awaited  atomic.Pointer[chan struct{}] // see nextAppend; nil if nobody waits
+	leftOut  atomic.Pointer[[]fsm.Poison]  // see amend
 
 	mu      sync.Mutex
 	writing []*raft.Log   // is being written, consecutive indexes; nil: nothing is

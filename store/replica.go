@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/raftaccess"
@@ -67,6 +68,8 @@ type ReplicaOptions struct {
 	Absent, Restarting func(node string) bool
 	// PrepareTransfer, if set, is called before this leader hands over its role, and done afterwards.
 	PrepareTransfer func(ctx context.Context) (done func(moved bool))
+	// LeftOut lists the operations that are removed from entries before others get them. See fsm.LeaveOut.
+	LeftOut []fsm.Poison
 	// CacheBytes bounds the entries kept in memory; the default is 4 MiB.
 	CacheBytes int
 
@@ -197,6 +200,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	c.ShutdownOnRemove = false
 
 	r.logs = &overlapLog{logCache: newLogCache(logs, o.CacheBytes), began: r.begin.first.Store, applied: r.begin.applied.Load, leads: func() bool { return r.Serving() != 0 && r.Leading() }, stirs: func() { r.timers.stir() }}
+	r.SetLeftOut(o.LeftOut)
 	var err error
 	out := flowTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}
 	r.votes = out

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/retry"
@@ -216,7 +217,7 @@ func (w *Witness) fetch(from SnapshotSource, meta *raft.SnapshotMeta) error {
 	}
 	w.log.Info("fetching a snapshot", "node", from, "index", meta.Index, "bytes", meta.Size)
 	began := time.Now()
-	if err := w.copy(sink, from, meta); err != nil {
+	if err := download(w.fetching, sink, from, meta, w.log, w.yieldToEntries); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	// A leader may have sent a newer one meanwhile.
@@ -230,14 +231,14 @@ func (w *Witness) fetch(from SnapshotSource, meta *raft.SnapshotMeta) error {
 	return nil
 }
 
-// copy downloads a snapshot part by part. It resumes after a broken connection, if the source
-// returns in time and still has the file.
-func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMeta) error {
+// download copies a snapshot part by part, and calls yield before each. It resumes after a broken
+// connection, if the source returns in time and still has the file.
+func download(ctx context.Context, to io.Writer, from SnapshotSource, meta *raft.SnapshotMeta, log hclog.Logger, yield func()) error {
 	last, reported := time.Now(), time.Now()
 	for at := int64(0); at < meta.Size; {
-		w.yieldToEntries()
-		ctx, cancel := context.WithTimeout(w.fetching, partTimeout)
-		part, err := from.Part(ctx, meta.ID, at)
+		yield()
+		limited, cancel := context.WithTimeout(ctx, partTimeout)
+		part, err := from.Part(limited, meta.ID, at)
 		cancel()
 		if err == nil && (len(part) == 0 || int64(len(part)) > meta.Size-at) {
 			err = fmt.Errorf("%w: it has another size", ErrNoSuchSnapshot)
@@ -246,7 +247,7 @@ func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMet
 			if errors.Is(err, ErrNoSuchSnapshot) || time.Since(last) > partRetryTimeout {
 				return err
 			}
-			if !retry.Sleep(w.fetching, partRetryInterval) {
+			if !retry.Sleep(ctx, partRetryInterval) {
 				return err
 			}
 			continue
@@ -258,7 +259,7 @@ func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMet
 		last = time.Now()
 		if last.Sub(reported) > fetchLogInterval {
 			reported = last
-			w.log.Info("fetching a snapshot", "node", from, "percent", 100*at/meta.Size)
+			log.Info("fetching a snapshot", "node", from, "percent", 100*at/meta.Size)
 		}
 	}
 	return nil

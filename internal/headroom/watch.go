@@ -50,6 +50,9 @@ func Capacity() int64 {
 	return max(bytes, 0)
 }
 
+// NearLimit measures the process, and reports whether it has used three quarters of its Capacity.
+func NearLimit() bool { return process.measure().remaining() < Capacity()/4 }
+
 // Watch reads the limits every second until stop is closed, and calls changed after they have
 // changed. The kernel sends no notification for that.
 func Watch(stop <-chan struct{}, changed func()) {

@@ -17,7 +17,8 @@ const (
 	DisplacedFile = "displaced.json" // records that another cluster has superseded this one
 	NextIdentity  = "joining.json"   // the node's next identity, while it joins another server
 	ReplacedDir   = "replaced"       // the node's data from before that join
-	PoisonFile    = "poison.json"    // in a group's directory: operations to skip after a panic
+	PoisonFile    = "poison.json"    // in a group's directory: operations to skip
+	PromiseFile   = "promise.json"   // in a group's directory: its replica waits for the outcome of HALTED SKIP
 )
 
 // ControlGroup is the number of the Raft group that stores the slot map.

@@ -11,7 +11,8 @@
 //   - panic: each request that contains PanicMarker panics, from the Nth on.
 //
 // QUORATE_FAULT_SEGMENT sets the size of log segments. QUORATE_FAULT_CLOCK names a file with the
-// number of milliseconds to add to the shards' wall clock.
+// number of milliseconds to add to the shards' wall clock. QUORATE_FAULT_BUDGET lets scripts
+// hold more memory than the process has.
 package fault
 
 // Points are those that a node meets while it serves. Each stands between two steps that a crash must not

@@ -11,6 +11,9 @@ func Error(string) error { return nil }
 // SegmentBytes returns the size of the log's segments, given the ordinary one.
 func SegmentBytes(n int64) int64 { return n }
 
+// ScriptBudget returns the bytes that a script may hold, given the ordinary number.
+func ScriptBudget(n int64) int64 { return n }
+
 // Clock returns the groups' wall clock in Unix ms, given the system's.
 func Clock(ms int64) int64 { return ms }
 

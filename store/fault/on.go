@@ -95,6 +95,16 @@ func SegmentBytes(n int64) int64 {
 	return n
 }
 
+var wrongBudget = os.Getenv("QUORATE_FAULT_BUDGET") != ""
+
+// ScriptBudget returns the bytes that a script may hold, given the ordinary number.
+func ScriptBudget(n int64) int64 {
+	if wrongBudget {
+		return 64 * n
+	}
+	return n
+}
+
 var clockFile = os.Getenv("QUORATE_FAULT_CLOCK")
 
 // Clock returns the groups' wall clock in Unix ms, given the system's. The file is read each time, so that a test can move the clock of a

@@ -83,7 +83,7 @@ var layers = [][]string{
 	{"internal/process", "internal/respclient"},
 	{"directory"},
 	{"agekeys", "certs", "command", "config", "metrics", "resp"},
-	{"internal/fsutil", "internal/nodeerr", "test/oracle", "test/scarce"},
+	{"internal/deathwatch", "internal/fsutil", "internal/nodeerr", "test/oracle", "test/scarce"},
 	{"glob", "internal/bytesize", "internal/descriptors", "internal/gradual", "internal/headroom", "internal/histogram", "internal/journal", "internal/keycost", "internal/murmur", "internal/nonblock", "internal/raftaccess", "internal/report", "internal/suggest", "internal/ticks", "internal/vector", "internal/wire", "rules", "test/ports"},
 	{"internal/aio", "internal/monotonic", "internal/panics", "internal/pin", "internal/scratch", "internal/slab", "internal/version"},
 	{"internal/knob", "internal/simulated"},

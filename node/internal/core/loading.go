@@ -35,7 +35,8 @@ func NewLoading(n *Core) Loading {
 
 // loads is the set of loads in progress.
 type loads struct {
-	n atomic.Int32 // The size of busy.
+	n      atomic.Int32 // The size of busy.
+	halted sync.Map     // The groups whose replica may not start.
 
 	mu     sync.Mutex
 	since  time.Time                 // When the first load began.
@@ -53,6 +54,20 @@ func (l *loads) IgnoreLoad(group uint32) {
 		l.fresh = map[uint32]bool{}
 	}
 	l.fresh[group] = true
+}
+
+// Halt records that a replica may not start until end is called. Nobody waits for it meanwhile.
+func (l *loads) Halt(group uint32) (end func()) {
+	l.halted.Store(group, true)
+	return func() { l.halted.Delete(group) }
+}
+
+// anyHalted reports whether some replica may not start.
+func (l *loads) anyHalted() bool {
+	for range l.halted.Range {
+		return true
+	}
+	return false
 }
 
 // StartupLoad is a pseudo group ID that stands for opening the node's files.
@@ -167,9 +182,9 @@ func (su *Loading) alone() bool {
 }
 
 // answersAll reports whether this node can serve or redirect every slot, or never will because it
-// failed to open or has stopped serving.
+// failed to open, has stopped serving, or has a halted replica.
 func (su *Loading) answersAll() bool {
-	if su.IsOpen() && su.openErr != nil || su.n.Refusal() != "" {
+	if su.IsOpen() && su.openErr != nil || su.n.Refusal() != "" || su.anyHalted() {
 		return true
 	}
 	if !su.n.Clustered() || su.alone() && su.Loading() {
@@ -255,8 +270,8 @@ func (su *Loading) ReportProgress() {
 			continue
 		}
 		p := su.Progress()
-		if p.From == store.FromNothing && su.IsOpen() {
-			continue // The node is waiting for peers, which the quorum monitor logs.
+		if p.From == store.FromNothing && (su.IsOpen() || su.anyHalted()) {
+			continue // The node is waiting for peers or for an operator, which is logged elsewhere.
 		}
 		percent := 0.0
 		if p.Total > 0 {

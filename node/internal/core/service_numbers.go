@@ -90,6 +90,8 @@ const (
 	SvcRenew byte = 193
 	// SvcSnapshotting asks whether a node is taking a large snapshot: nothing -> a boolean as JSON.
 	SvcSnapshotting byte = 194
+	// SvcHalted asks about the entry at which a replica is halted: haltRequest -> haltReply.
+	SvcHalted byte = 196
 	// SvcGroupFile creates or continues an RDB export of one shard: groupFileRequest -> file number
 	// and size (8 bytes each), then the data from the requested offset.
 	SvcGroupFile byte = 203

@@ -3,9 +3,11 @@ package placement
 import (
 	"context"
 	"errors"
+	"path/filepath"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -57,13 +59,17 @@ func (p *Placement) RunWitness(m *slots.Map) {
 
 // openWitness opens the witness replica. That is fast, because it loads no data.
 func (p *Placement) openWitness() error {
+	skip, err := datadir.ReadPoison(filepath.Join(p.replicas.DirOf(core.PlainGroup), datadir.PoisonFile))
+	if err != nil {
+		return err
+	}
 	files, _, err := p.replicas.OpenFiles(core.PlainGroup, 1)
 	if err != nil {
 		return err
 	}
 	t := core.NewLink(p.n.Mux, core.PlainGroup, 1)
 	o := store.WitnessOptions{Sources: p.snapshotSources, Replica: p.n.ReplicaOptions(core.PlainGroup)}
-	o.Replica.Files, o.Replica.Transport, o.Replica.Witness = files, t, p.IsWitness
+	o.Replica.Files, o.Replica.Transport, o.Replica.Witness, o.Replica.LeftOut = files, t, p.IsWitness, skip
 	if p.n.Options.Group != nil { // The log options also apply to a witness.
 		g := store.GroupOptions{Replica: o.Replica}
 		p.n.Options.Group(&g)

@@ -3,23 +3,15 @@ package placement
 import (
 	"context"
 	"encoding/json"
-
-	"github.com/hashicorp/raft"
+	"fmt"
 
 	"github.com/quorate/quorate/node/internal/core"
-	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
 
 // A witness is a Raft voter that stores the log but keeps no data in memory, so it cannot take the
-// snapshots that log compaction needs. This file implements both sides of the requests with which
-// it downloads them from a data node instead. store/witness_snapshot.go decides when.
-
-// partRequest requests snapshot data from an offset.
-type partRequest struct {
-	ID     string `json:"id"`
-	Offset int64  `json:"offset"`
-}
+// snapshots that log compaction needs. This file serves the requests with which it downloads them
+// from a data node instead. store/witness_snapshot.go decides when. A halted replica uses them too.
 
 // offerSnapshots registers the services through which witnesses fetch snapshots.
 func (p *Placement) offerSnapshots() {
@@ -35,15 +27,15 @@ func (p *Placement) offerSnapshots() {
 		return json.Marshal(meta)
 	})
 	p.n.Mux.Handle(core.SvcSnapshotPart, func(ctx context.Context, from string, req []byte) ([]byte, error) {
-		var r partRequest
+		r := core.PartRequest{Group: core.PlainGroup}
 		if err := json.Unmarshal(req, &r); err != nil {
 			return nil, err
 		}
-		g := p.n.Groups()[core.PlainGroup]
+		g := p.n.Groups()[r.Group]
 		if g == nil {
 			return nil, core.ErrNoReplica
 		}
-		return p.lent.Part(ctx, g.Replica, from, r.ID, r.Offset)
+		return p.lent.Part(ctx, g.Replica, fmt.Sprint(from, "/", r.Group), r.ID, r.Offset)
 	})
 }
 
@@ -56,34 +48,10 @@ func (p *Placement) snapshotSources() (all []store.SnapshotSource) {
 	}
 	for _, id := range mg.Members {
 		if node := m.Nodes[id]; node != nil && !node.Witness && !node.Failed {
-			all = append(all, snapshotSource{p.n.Core, node})
+			all = append(all, core.SnapshotSource{From: p.n.Core, At: node, Group: core.PlainGroup})
 		}
 	}
 	return all
-}
-
-// snapshotSource is a data node whose snapshots this one can fetch.
-type snapshotSource struct {
-	n  *core.Core
-	at *slots.Node
-}
-
-// String implements store.SnapshotSource.
-func (s snapshotSource) String() string { return s.at.Addr() }
-
-// Newest implements store.SnapshotSource.
-func (s snapshotSource) Newest(ctx context.Context) (meta *raft.SnapshotMeta, err error) {
-	err = s.n.Call(ctx, s.at.ID, s.at.PeerAddr(), core.SvcNewestSnapshot, struct{}{}, &meta)
-	return meta, err
-}
-
-// Part implements store.SnapshotSource.
-func (s snapshotSource) Part(ctx context.Context, id string, offset int64) ([]byte, error) {
-	req, err := json.Marshal(partRequest{id, offset})
-	if err != nil {
-		return nil, err
-	}
-	return s.n.Mux.Call(ctx, s.at.ID, s.at.PeerAddr(), core.SvcSnapshotPart, req)
 }
 
 // CloseSnapshots closes the snapshots that witnesses are fetching.
