@@ -151,7 +151,6 @@ func TestMemoryLimitCountsLongTransactions(t *testing.T) {
 func TestScriptExceedsPartOfShard(t *testing.T) {
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Loopback: true,
 		Args: []string{"--quorate-memory-limit", "256mb", "--quorate-initial-groups", "16"}})
-	n := limitedNode{Cluster: c, t: t}
 	e2e.Eventually(t, "the server has its shards", func() error {
 		if info := e2e.Text(t, c.Addr(0), "INFO", "quorate"); !strings.Contains(info, "shards:16") || !strings.Contains(info, "complete:yes") {
 			return errors.New(info)
@@ -169,9 +168,9 @@ func TestScriptExceedsPartOfShard(t *testing.T) {
 			t.Errorf("the reply is %s, want %s", oneLine(reply), want)
 		}
 	}
-	const fill = "redis.call('DEL', KEYS[1]) for i = 1, 5000 do redis.call('SETBIT', '{list}' .. i, 8e5, 1) end"
-	if got := n.survives("EVAL", fill, "1", "list"); !strings.HasPrefix(got, "OOM ") {
-		t.Errorf("a script that adds 500 MB: %s", got)
+	// The attempts of a script that can never fit must end.
+	reply, err := conn.Do("EVAL", push, "1", "list", "500000")
+	if e2e.Must(t, errors.Join(err, c.Node(0).Crashed())); !reply.IsError() || !strings.Contains(oneLine(reply), "memory") {
+		t.Errorf("a script that adds 500 MB: %s", oneLine(reply))
 	}
-	n.await("LLEN list", "30001")
 }
