@@ -29,15 +29,16 @@ type command struct {
 	name      string
 	syntax    element
 	scripting bool
+	blocks    bool
 }
 
 func commands() (all []command) {
 	for _, c := range fsm.Commands() {
 		if len(c.Sub) == 0 {
-			all = append(all, command{c.Name, parseSyntax(c.Syntax), c.Group == "scripting"})
+			all = append(all, command{c.Name, parseSyntax(c.Syntax), c.Group == "scripting", strings.Contains(c.Syntax, "timeout") || strings.Contains(c.Syntax, "BLOCK")})
 		}
 		for _, sub := range c.Sub {
-			all = append(all, command{c.Name + " " + sub.Name, parseSyntax(sub.Syntax), c.Group == "scripting"})
+			all = append(all, command{c.Name + " " + sub.Name, parseSyntax(sub.Syntax), c.Group == "scripting", false})
 		}
 	}
 	return all

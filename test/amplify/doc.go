@@ -12,4 +12,8 @@
 // By default, each command gets a few requests. For a longer search, run
 //
 //	QUORATE_SEED=new go test -tags hooks ./test/amplify -amplify.requests=30
+//
+// TestLimitedCluster sends the same requests to real nodes in control groups:
+//
+//	QUORATE_SEED=new go test ./test/amplify -run TestLimitedCluster -amplify.time=1h -timeout=2h -v
 package amplify

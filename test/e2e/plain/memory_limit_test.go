@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -17,66 +14,17 @@ import (
 // A limitedNode runs in a control group of its own, so the kernel kills it if it exceeds its limit.
 type limitedNode struct {
 	*harness.Cluster
-	t          *testing.T
-	limitFiles []string // One for each node of the cluster.
-}
-
-// newControlGroup creates a group below that of the test, and returns the file of its memory limit.
-func newControlGroup(t *testing.T) string {
-	own, _ := os.ReadFile("/proc/self/cgroup") // Without it, the test is skipped.
-	for _, v := range []struct{ line, root, file string }{
-		{`:memory:(.*)`, "/sys/fs/cgroup/memory", "memory.limit_in_bytes"},
-		{`(?m)^0::(.*)`, "/sys/fs/cgroup", "memory.max"},
-	} {
-		parent := regexp.MustCompile(v.line).FindSubmatch(own)
-		if parent == nil {
-			continue
-		}
-		dir, err := os.MkdirTemp(v.root+string(parent[1]), "quorate-test")
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { e2e.Eventually(t, "the control group is removed", func() error { return os.Remove(dir) }) })
-		if _, err := os.Stat(filepath.Join(dir, v.file)); err == nil {
-			return filepath.Join(dir, v.file)
-		}
-	}
-	t.Skip("cannot create a control group with a memory limit")
-	return ""
+	t     *testing.T
+	limit func(mebibytes int)
 }
 
 func startLimited(t *testing.T) limitedNode { return startLimitedNodes(t, 1) }
 
 // startLimitedNodes starts nodes without a limit, and then gives each 256 MiB.
 func startLimitedNodes(t *testing.T, count int) limitedNode {
-	n, script := limitedNode{t: t}, []byte("#!/bin/sh -e\n")
-	for i := range count {
-		file := newControlGroup(t)
-		n.limitFiles = append(n.limitFiles, file)
-		script = fmt.Appendf(script, "case $* in */node%d*) echo $$ >'%s/cgroup.procs'; esac\n", i+1, filepath.Dir(file))
-	}
-	binary, err := harness.Quorate{}.Binary()
-	e2e.Must(t, err)
-	wrapper := filepath.Join(t.TempDir(), "quorate")
-	e2e.Must(t, os.WriteFile(wrapper, fmt.Appendf(script, "exec '%s' \"$@\"\n", binary), 0o700))
-	// Files in a tmpfs, which the temporary directory may be, would count against the limit.
-	n.Cluster = harness.New(t, harness.Options{
-		Kind: harness.Quorate{Plain: count > 1}, Nodes: count, Loopback: true, Binary: wrapper, Dir: "/var/tmp",
-		Args: []string{"--enable-debug-command", "yes"}})
-	n.limit(256)
-	e2e.Eventually(t, "the nodes have noticed their limit", func() error {
-		if log := n.LogTails(100); strings.Count(log, "memory limit of the process has changed") < count {
-			return errors.New(log)
-		}
-		return nil
-	})
-	return n
-}
-
-func (n limitedNode) limit(mebibytes int) {
-	for _, file := range n.limitFiles {
-		e2e.Must(n.t, os.WriteFile(file, fmt.Append(nil, mebibytes<<20), 0))
-	}
+	c, limit := harness.NewLimited(t, harness.Options{Kind: harness.Quorate{Plain: count > 1}, Nodes: count,
+		Args: []string{"--enable-debug-command", "yes"}}, 256)
+	return limitedNode{c, t, limit}
 }
 
 func (n limitedNode) restart() {
