@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -56,34 +57,44 @@ func (c haltedCommands) withNumbers(run func(*transport.Session, *node.Halts, []
 
 // showHalted implements HALTED SHOW.
 func showHalted(s *transport.Session, halts *node.Halts, _ []uint64) error {
+	var reports []string
+	for _, h := range halts.List() {
+		if h.Index != 0 {
+			reports = append(reports, haltReport(h))
+		}
+		if h.Promised {
+			reports = append(reports, fmt.Sprintf("Shard %d waits for the outcome of HALTED SKIP. Keep the node that has received it running.\n", h.Shard))
+		}
+	}
+	s.Verbatim("txt", cmp.Or(strings.Join(reports, "\n"), "No shard is halted on this node.\n"))
+	return nil
+}
+
+// haltReport describes the operations at fault, and the remedies.
+func haltReport(h node.Halted) string {
 	const earlierOps, arguments = 20, 6
 	var text strings.Builder
-	for _, shard := range halts.Shards() {
-		halt, entry, err := halts.Entry(shard)
-		if err != nil {
-			continue // The halt has just ended.
-		}
-		fmt.Fprintf(&text, "Shard %d is halted at log entry %d, at which this node has run out of its %d MiB of memory.\n\n",
-			shard, halt.Index, halt.Limit>>20)
-		skip := "No operation of a client was running, so nothing can be left out.\n"
-		for o := range fsm.LoggedOps(entry) {
-			if o.Number == halt.Operation {
-				fmt.Fprintf(&text, "  Operation %d, at fault: %s\n\n", o.Number, o.Text(arguments))
-				if skip = fmt.Sprintf("To leave the operation out, send HALTED SKIP %d %d %d\n", shard, halt.Index, o.Number); o.Essential {
-					skip = "The operation cannot be left out, because it belongs to work that has taken effect elsewhere.\n"
-				}
-			} else if o.Number < halt.Operation && o.Number >= halt.Operation-earlierOps && !o.Essential {
-				fmt.Fprintf(&text, "  Operation %d, before it: %s\n", o.Number, o.Text(arguments))
+	cause := "run out of"
+	if !h.NearLimit {
+		cause = "repeatedly died. If nothing else has killed it, it has run out of"
+	}
+	fmt.Fprintf(&text, "Shard %d is halted at log entry %d, at which this node has %s its %d MiB of memory.\n\n", h.Shard, h.Index, cause, h.Limit>>20)
+	skip := "No operation of a client was running, so nothing can be left out."
+	for o := range fsm.LoggedOps(h.Entry) {
+		if o.Number == h.Operation {
+			fmt.Fprintf(&text, "  Operation %d, at fault: %s\n\n", o.Number, o.Text(arguments))
+			if skip = fmt.Sprintf("To leave the operation out, send HALTED SKIP %d %d %d", h.Shard, h.Index, o.Number); o.Essential {
+				skip = "The operation cannot be left out, because it belongs to work that has taken effect elsewhere."
 			}
+		} else if o.Number < h.Operation && o.Number >= h.Operation-earlierOps && !o.Essential {
+			fmt.Fprintf(&text, "  Operation %d, before it: %s\n", o.Number, o.Text(arguments))
 		}
-		fmt.Fprintf(&text, "If another replica applies the entry, this node copies its data automatically.\n"+
-			"To try the entry again, raise the memory limit, or free memory and send HALTED RETRY %d\n%s\n", shard, skip)
 	}
-	if text.Len() == 0 {
-		text.WriteString("No shard is halted on this node.")
+	if h.Needs > 0 {
+		return text.String() + fmt.Sprintf("Another replica has applied the entry, but the shard's %d MiB do not fit here. Raise the memory limit.\n", h.Needs>>20)
 	}
-	s.Verbatim("txt", strings.TrimSpace(text.String())+"\n")
-	return nil
+	return text.String() + fmt.Sprintf("If another replica applies the entry, this node copies its data automatically.\n"+
+		"To try the entry again, raise the memory limit, or free memory and send HALTED RETRY %d\n%s\n", h.Shard, skip)
 }
 
 // retryHalted implements HALTED RETRY shard.

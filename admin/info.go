@@ -295,7 +295,7 @@ func infoQuorate(a *Admin, s *transport.Session, f *fields) {
 		f.add("replicas_differed", c.Differed) // comparisons that found a difference
 		f.add("replicas_renewed", c.Renewed)   // replicas on this node that were rebuilt because their data was wrong
 	}
-	f.add("halted_shards", len(a.Node.Halts.Shards())) // shards that do not start on this node, which has repeatedly run out of memory at one log entry
+	f.add("halted_shards", len(a.Node.Halts.List())) // shards that do not start on this node because of a log entry that needs too much memory
 	scope := "group"
 	if a.Node.Memory.LimitsNode() {
 		scope = "node"

@@ -68,6 +68,7 @@ var (
 type (
 	Compared    = storage.Compared
 	Files       = storage.Files
+	Halted      = storage.Halted
 	Halts       = storage.Halts
 	LogPosition = storage.LogPosition
 	Place       = storage.Place

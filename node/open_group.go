@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/storage"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -59,7 +60,9 @@ func (n *Node) openGroupOnce(group uint32, life int, members []raft.Server) erro
 	if o.Watch, err = n.Halts.Await(group, files); err == nil {
 		o.Machine.Skip, err = n.Repair.LoadPoison(group) // An operator may have added to it meanwhile.
 	}
-	if err != nil {
+	if errors.Is(err, storage.ErrPaused) {
+		return files.Close() // If the node keeps the replica, it opens it again.
+	} else if err != nil {
 		return errors.Join(err, files.Close())
 	}
 	if life > 1 {

@@ -242,13 +242,12 @@ func TestFetchGoesOn(t *testing.T) {
 					}
 					return c.fails(s.asked)
 				}
-				_, link := raft.NewInmemTransport("here")
-				w := &Witness{Replica: openReplica(t, "a", lonely{link}, nil)}
-				w.fetching, stop = context.WithCancel(t.Context())
+				var ctx context.Context
+				ctx, stop = context.WithCancel(t.Context())
 				defer stop()
 				var got bytes.Buffer
 				began := time.Now()
-				err := w.copy(&got, s, &raft.SnapshotMeta{ID: "x", Size: int64(c.size)})
+				err := download(ctx, &got, s, &raft.SnapshotMeta{ID: "x", Size: int64(c.size)}, hclog.NewNullLogger(), func() {})
 				if (err == nil) != c.want || c.want && !bytes.Equal(got.Bytes(), content) || s.asked > c.asked {
 					t.Errorf("%v after %d questions and %s, %d bytes", err, s.asked, time.Since(began), got.Len())
 				}

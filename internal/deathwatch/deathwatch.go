@@ -6,13 +6,15 @@
 //  2. An entry whose mark was left behind is a suspect. The next replay gives it a trial, which also
 //     records the running operation, and whether memory comes near the limit.
 //  3. If the process dies in the trial with memory near the limit, the replica is halted.
+//  4. It is also halted if two trials die in the same operation. While one large allocation fills the
+//     memory, the garbage collector stops all other goroutines, so nothing may have been recorded.
 //
 // The first death, in normal operation, is therefore not counted. Marking all entries would count
 // it, but costs a system call for each. A mapped file avoids the calls, but then a disk that hangs
 // can stop the whole process in a page fault.
 //
-// The marks are not synced, because the page cache outlives the process. A mark that is lost or
-// outdated can only cause another death, or a halt from which the entry can be tried again.
+// The marks are not synced, because the page cache outlives the process. After a power failure, they
+// may cause another death or a needless halt, and Watch.Applied may be too low.
 package deathwatch
 
 import (
@@ -44,13 +46,23 @@ type marks struct {
 	Operation int64
 	Limit     int64
 	NearLimit bool
+
+	// These describe the trial before it.
+	Failed   bool
+	FailedAt int64 // Its operation.
 }
 
-// Halt describes the trial in which a process has run out of memory.
+// retried returns the marks for another trial.
+func (m marks) retried() marks {
+	return marks{Suspect: m.Suspect, Applied: m.Applied, Failed: true, FailedAt: m.Operation}
+}
+
+// Halt describes the trial in which a process has died.
 type Halt struct {
 	Index     uint64 // The entry.
 	Operation int    // The number of its last operation that has begun, or 0.
 	Limit     int64  // The process's memory limit in bytes.
+	NearLimit bool   // A lack of memory was observed. Otherwise, it is only the likely cause.
 }
 
 // A Watch keeps the marks of one replica. It is safe for concurrent use, but only one entry may be
@@ -80,10 +92,14 @@ func Open(dir string) (*Watch, error) {
 	}
 	switch m := &w.marks; {
 	case m.Applying == 0:
-	case m.Applying == m.Suspect && m.Limit > 0 && (m.NearLimit || crashedForMemory(filepath.Join(dir, crashFile))):
-		m.NearLimit = true
-	default:
+	case m.Applying != m.Suspect:
 		*m = marks{Suspect: m.Applying, Applied: m.Applied}
+	case m.Limit == 0: // Its trial had not begun.
+		m.Applying = 0
+	case m.NearLimit || crashedForMemory(filepath.Join(dir, crashFile)):
+		m.NearLimit = true
+	case !m.Failed || m.FailedAt != m.Operation:
+		*m = m.retried()
 	}
 	return w, nil
 }
@@ -100,12 +116,16 @@ func (w *Watch) Halted() (h Halt, halted bool) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return Halt{w.marks.Suspect, int(w.marks.Operation), w.marks.Limit}, w.marks.Applying != 0
+	return Halt{w.marks.Suspect, int(w.marks.Operation), w.marks.Limit, w.marks.NearLimit}, w.marks.Applying != 0
 }
 
 // Release ends a halt. The entry stays a suspect, so one more death halts the replica again.
 func (w *Watch) Release() {
-	w.update(false, func(m *marks) { *m = marks{Suspect: m.Suspect, Applied: m.Applied} })
+	w.update(false, func(m *marks) {
+		if m.Applying != 0 {
+			*m = m.retried()
+		}
+	})
 }
 
 // Applied returns an entry that the replica is known to have applied, also before its last start.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,8 +17,9 @@ import (
 
 // NewLimited is like New, but runs each node in a control group of its own, so that the kernel kills
 // it if it exceeds its memory limit. The nodes start without one, and then get mebibytes. setLimit
-// changes it. The test is skipped if it cannot create control groups.
-func NewLimited(tb testing.TB, o Options, mebibytes int) (c *Cluster, setLimit func(mebibytes int)) {
+// changes it for the given nodes, or for all. The test is skipped if it cannot create control
+// groups.
+func NewLimited(tb testing.TB, o Options, mebibytes int) (c *Cluster, setLimit func(mebibytes int, nodes ...int)) {
 	must := func(err error) {
 		if err != nil {
 			tb.Fatal(err)
@@ -29,15 +31,20 @@ func NewLimited(tb testing.TB, o Options, mebibytes int) (c *Cluster, setLimit f
 		files = append(files, newControlGroup(tb))
 		script = fmt.Appendf(script, "case $* in */node%d*) echo $$ >'%s/cgroup.procs'; esac\n", i+1, filepath.Dir(files[i]))
 	}
-	binary, err := o.Kind.Binary()
+	binary, err := o.Binary, error(nil)
+	if binary == "" {
+		binary, err = o.Kind.Binary()
+	}
 	must(err)
 	// Files in a tmpfs, which the temporary directory may be, would count against the limit.
 	o.Binary, o.Dir, o.Loopback = filepath.Join(tb.TempDir(), "quorate"), "/var/tmp", true
 	must(os.WriteFile(o.Binary, fmt.Appendf(script, "exec '%s' \"$@\"\n", binary), 0o700))
 	c = New(tb, o)
-	setLimit = func(mebibytes int) {
-		for _, file := range files {
-			must(os.WriteFile(file, fmt.Append(nil, mebibytes<<20), 0))
+	setLimit = func(mebibytes int, nodes ...int) {
+		for i, file := range files {
+			if len(nodes) == 0 || slices.Contains(nodes, i) {
+				must(os.WriteFile(file, fmt.Append(nil, mebibytes<<20), 0))
+			}
 		}
 	}
 	setLimit(mebibytes)

@@ -226,6 +226,13 @@ func (r *Replicas) IsBusy(group uint32) bool {
 	return r.busy[group]
 }
 
+// Paused reports whether no replica may open, because the node's identity is changing.
+func (r *Replicas) Paused() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.paused
+}
+
 // publishLocked makes the set of groups visible to routing.
 func (r *Replicas) publishLocked() { r.n.table.Store(newGroupTable(maps.Clone(r.groups))) }
 

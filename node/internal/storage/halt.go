@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -52,7 +53,8 @@ type waiting struct {
 	applied uint64   // An entry that some replica is proved to have applied.
 	entry   raft.Log // The entry at which it is halted, if it is.
 
-	deciding bool // See Halts.Skip. Guarded by Halts.mu.
+	deciding bool         // See Halts.Skip. Guarded by Halts.mu.
+	needs    atomic.Int64 // The bytes of another replica's data, if they do not fit.
 }
 
 // NewHalts returns the Halts of a node.
@@ -62,6 +64,9 @@ func NewHalts(n *core.Core, replicas *core.Replicas, repair *Repair, startup *co
 
 // RegisterServices registers this part's handler on the peer port.
 func (h *Halts) RegisterServices() { h.n.Mux.Handle(core.SvcHalted, h.serve) }
+
+// ErrPaused means that a halted replica no longer waits, because the node is closing all replicas.
+var ErrPaused = errors.New("no replica may open")
 
 // Await waits until the replica with these files may start, and returns its watch. That is nil if
 // the node is not a process of its own.
@@ -85,9 +90,9 @@ func (h *Halts) Await(group uint32, files *store.Files) (*deathwatch.Watch, erro
 	h.waiting[group] = w
 	h.mu.Unlock()
 	if halt, halted := watch.Halted(); halted {
-		h.n.Log.Error("a shard is halted on this node, which has repeatedly run out of memory at one log entry: "+
+		h.n.Log.Error("a shard is halted on this node, which has repeatedly died at one log entry: "+
 			"raise the memory limit, or send HALTED SHOW for the other remedies",
-			"group", group, "entry", halt.Index, "commands", w.culprit(halt), "memory-limit", halt.Limit)
+			"group", group, "entry", halt.Index, "commands", w.culprit(halt), "memory-limit", halt.Limit, "seen-near-limit", halt.NearLimit)
 	}
 	ctx, cancel := h.n.StopContext()
 	defer cancel()
@@ -99,9 +104,25 @@ func (h *Halts) Await(group uint32, files *store.Files) (*deathwatch.Watch, erro
 		}
 		if !h.n.Sleep(ctx, pause) {
 			return nil, core.ErrStopping
+		} else if h.yields(group, w) {
+			return nil, ErrPaused
 		}
 	}
 	return watch, nil
+}
+
+// yields reports whether a replica must give way to a change of the node's identity, and then removes
+// it from the waiting ones.
+func (h *Halts) yields(group uint32, w *waiting) bool {
+	if !h.replicas.Paused() || !h.replicas.IsBusy(group) || h.n.Groups()[group] != nil {
+		return false
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !w.deciding {
+		delete(h.waiting, group)
+	}
+	return !w.deciding
 }
 
 // survey completes w from the replica's files.
@@ -151,6 +172,8 @@ func (h *Halts) seekRemedy(ctx context.Context, group uint32, w *waiting, files 
 		at := h.n.Map().Nodes[id]
 		if err != nil || at == nil || r.Snapshot == nil {
 			continue
+		} else if !h.fits(group, w, r.Bytes) {
+			break
 		}
 		h.n.Log.Warn("another replica has applied the entry of a halted shard: copying its snapshot", "group", group, "node", at.Addr())
 		if err := files.Fetch(ctx, core.SnapshotSource{From: h.n, At: at, Group: group}, r.Snapshot, h.n.Log); err != nil {
@@ -160,6 +183,21 @@ func (h *Halts) seekRemedy(ctx context.Context, group uint32, w *waiting, files 
 		break
 	}
 	return nil
+}
+
+// fits reports whether the process can load that much data. Otherwise, it would die at every start,
+// together with its other shards. Those load their data first.
+func (h *Halts) fits(group uint32, w *waiting, bytes int64) bool {
+	if h.startup.Loading() {
+		return false
+	}
+	if bytes += bytes / 8; headroom.Fits(bytes) {
+		return true
+	}
+	if w.needs.Swap(bytes) == 0 {
+		h.n.Log.Error("a shard stays halted, because its data does not fit on this node: raise the memory limit", "group", group, "bytes", bytes)
+	}
+	return false
 }
 
 // others returns the other nodes that may have a replica of a shard.
@@ -189,6 +227,7 @@ type haltRequest struct {
 
 type haltReply struct {
 	Snapshot *raft.SnapshotMeta `json:"snapshot,omitempty"` // It includes the entry.
+	Bytes    int64              `json:"bytes,omitempty"`    // The memory that its data takes.
 	Applied  bool               `json:"applied,omitempty"`  // The promise is refused for this reason.
 	Deciding bool               `json:"deciding,omitempty"` // The node is collecting promises.
 	LeftOut  []fsm.Poison       `json:"left-out,omitempty"` // The decisions that it knows.
@@ -215,7 +254,7 @@ func (h *Halts) serve(ctx context.Context, from string, body []byte) ([]byte, er
 	case req.Promise:
 		r.Applied, err = h.promise(ctx, from, req)
 	case req.Term != 0:
-		r.Snapshot, err = h.snapshotWith(req)
+		r, err = h.snapshotWith(req)
 	}
 	if err != nil {
 		return nil, err
@@ -230,23 +269,24 @@ func (h *Halts) serve(ctx context.Context, from string, body []byte) ([]byte, er
 	return json.Marshal(r)
 }
 
-// snapshotWith returns a snapshot that includes an entry. If there is none yet, it returns nil, and
-// takes the next step towards one.
-func (h *Halts) snapshotWith(req haltRequest) (*raft.SnapshotMeta, error) {
+// snapshotWith offers a snapshot that includes an entry. If there is none yet, it takes the next step
+// towards one.
+func (h *Halts) snapshotWith(req haltRequest) (r haltReply, err error) {
 	g := h.replicas.Usable()[req.Group]
 	if g == nil {
-		return nil, nil
+		return r, nil
 	}
 	meta, err := g.NewestSnapshot()
 	switch {
-	case err != nil || meta != nil && meta.Index >= req.Index:
-		return meta, err
+	case err != nil:
+	case meta != nil && meta.Index >= req.Index:
+		r.Snapshot, r.Bytes = meta, max(meta.Size, g.Eviction.UsedMemory())
 	case g.Comparison.AppliedHere() >= req.Index:
 		_ = g.Snapshots.SaveInBackground() // It fails if a snapshot has already begun.
 	default:
 		g.LearnCommitted(req.Index, req.Term)
 	}
-	return nil, nil
+	return r, err
 }
 
 // culprit returns the names of the commands that were running when the process died.
@@ -259,14 +299,30 @@ func (w *waiting) culprit(halt deathwatch.Halt) string {
 	return "none"
 }
 
-// Shards returns the numbers of the shards that are halted on this node, in ascending order.
-func (h *Halts) Shards() []uint32 {
+// Halted describes a replica that does not start.
+type Halted struct {
+	Shard uint32
+	// Halt is zero if the replica only waits for the outcome of a decision.
+	deathwatch.Halt
+	Entry    []byte // The text of the entry. It must not be modified.
+	Needs    int64  // If not zero, another replica has applied the entry, and its data takes that many bytes.
+	Promised bool   // It waits for the outcome of another node's call of Skip.
+}
+
+// List returns the replicas that do not start on this node, in the order of their shards.
+func (h *Halts) List() (all []Halted) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.waiting)), func(group uint32) bool {
-		_, halted := h.waiting[group].watch.Halted()
-		return !halted
-	})
+	for _, group := range slices.Sorted(maps.Keys(h.waiting)) {
+		one := Halted{Shard: group, Promised: h.promised(group)}
+		if w, halt, err := h.halted(group); err == nil {
+			one.Halt, one.Entry, one.Needs = halt, w.entry.Data, w.needs.Load()
+		} else if !one.Promised {
+			continue
+		}
+		all = append(all, one)
+	}
+	return all
 }
 
 // halted returns the halted replica of a shard. The caller holds mu.
@@ -277,17 +333,6 @@ func (h *Halts) halted(group uint32) (*waiting, deathwatch.Halt, error) {
 		}
 	}
 	return nil, deathwatch.Halt{}, fmt.Errorf("shard %d is not halted on this node", group)
-}
-
-// Entry returns where a shard is halted, and the text of that entry, which must not be modified.
-func (h *Halts) Entry(group uint32) (deathwatch.Halt, []byte, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	w, halt, err := h.halted(group)
-	if err != nil {
-		return halt, nil, err
-	}
-	return halt, w.entry.Data, nil
 }
 
 // Retry makes a halted replica try its entry again.

@@ -190,3 +190,38 @@ func TestHaltedCrossShardScriptIsLeftOut(t *testing.T) {
 		t.Errorf("the restored values are %s", got)
 	}
 }
+
+// TestMemoryLimitHaltsShard lets the kernel kill the nodes during one large allocation, whose result
+// stays too large for them after one node has applied it.
+func TestMemoryLimitHaltsShard(t *testing.T) {
+	c, setLimit := harness.NewLimited(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3, Binary: e2e.FaultBinary(t),
+		Env: []string{"QUORATE_FAULT_BUDGET=1"}, Args: []string{"--enable-debug-command", "yes"}}, 200)
+	n := mortalNodes{Cluster: c, t: t}
+	n.send([]string{"EVAL", hog, "1", "k"})
+	n.awaitHalt()
+	setLimit(2000, 1)
+	n.await(0, "hog", "GET", "k")
+	n.awaitEqual()
+
+	e2e.Eventually(t, "the large node is the primary", func() error {
+		if role := oneLine(e2e.Reply(t, n.Addr(1), "ROLE")); !strings.Contains(role, "master") {
+			_, err := e2e.Ask(n.Addr(e2e.LeaderOf(t, c)), "FAILOVER", "TO", harness.Host(n.Addr(1)), e2e.Port(c, 1))
+			return errors.Join(errors.New(role), err)
+		}
+		return nil
+	})
+	n.send([]string{"SETRANGE", "large", "250000000", "x"})
+	e2e.Eventually(t, "the small nodes refuse the snapshot", func() (err error) {
+		for _, i := range []int{0, 2} {
+			if !n.Node(i).Running() {
+				e2e.Must(t, n.Node(i).Start())
+			}
+			if reply, _ := e2e.Ask(n.Addr(i), "HALTED", "SHOW"); !strings.Contains(string(reply.Str), "do not fit here") {
+				err = errors.New(oneLine(reply))
+			}
+		}
+		return err
+	})
+	setLimit(2000)
+	n.await(0, "250000001", "STRLEN", "large")
+}

@@ -15,7 +15,7 @@ import (
 type limitedNode struct {
 	*harness.Cluster
 	t     *testing.T
-	limit func(mebibytes int)
+	limit func(mebibytes int, nodes ...int)
 }
 
 func startLimited(t *testing.T) limitedNode { return startLimitedNodes(t, 1) }
