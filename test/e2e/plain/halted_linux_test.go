@@ -184,7 +184,7 @@ func TestHaltedCrossShardScriptIsLeftOut(t *testing.T) {
 	if dump := e2e.MustRun(t, []string{"log", "dump", "--archive", archive}, "APPEND"); strings.Contains(dump, "string.rep") {
 		t.Errorf("the archive contains the script:\n%s", dump)
 	}
-	restored, _ := e2e.StartNode(t)
+	restored := e2e.StartStandalone(t).Addr(0)
 	e2e.MustRun(t, []string{"restore", "--from", archive, "--to", restored})
 	if got := oneLine(e2e.Reply(t, restored, append([]string{"MGET"}, keys...)...)); got != "[old! old! new new]" {
 		t.Errorf("the restored values are %s", got)
