@@ -40,6 +40,10 @@ func (s *Session) resolve(args [][]byte) {
 	if s.srv.opts.Table.Renamed() {
 		s.in.sent = nil // args can have another name now
 	}
+	if s.in.oversized != nil {
+		s.refuseOversized(node)
+		return
+	}
 	if problem != "" {
 		if node == nil && attack(args[0]) {
 			s.srv.log.Warn("closing client that speaks HTTP", "client", s.addr)

@@ -206,8 +206,8 @@ func execTx(s *Session, args [][]byte) {
 func (s *Session) unwatchLater() {
 	if s.tx.watch.group != nil {
 		s.settle()
-		s.tx.clearWatch()
 	}
+	s.tx.clearWatch()
 }
 
 // settle runs the batch from within a connection command, which must not have written to the side

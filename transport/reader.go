@@ -32,9 +32,6 @@ var (
 	errNoTurn      = errors.New("other clients' large requests are using the memory for input buffers")
 )
 
-// errNoRequestMemory is the last reply to a client whose request does not fit into memory.
-const errNoRequestMemory = "OOM the process has no memory left to read this command, nothing was executed"
-
 // input is a connection's input buffer. What it holds in memory follows what
 // has arrived, in this request or the last large one, never what was only announced. One goroutine
 // owns it.
@@ -50,6 +47,8 @@ type input struct {
 	much  bool // it brought so much that there may be more
 
 	queue inputQueue // arrived after buf
+
+	oversized []byte // The name of the command that is being discarded (oversized.go), or nil.
 
 	pooled []byte // the buffer from scratch.Get that buf is a prefix of, or nil
 	proven int    // size of the last buffer above keepInput that the client has needed
@@ -137,7 +136,8 @@ func (in *input) grow(limit, totalLimit int64) error {
 		in.large = all
 		in.largeSeen.Store(true)
 	}
-	if size > usualInput && !headroom.FitsInput(size) {
+	// A single line cannot be skipped, and is limited to maxLine.
+	if size > usualInput && in.frame.pos > 0 && !headroom.FitsInput(size) {
 		return errInputMemory
 	}
 	more := size - int64(cap(in.buf))
@@ -221,6 +221,9 @@ func (in *input) next(lim frameLimits) (args [][]byte, more bool, problem string
 	in.sent = nil
 	n, count, problem := in.frame.next(packet, lim)
 	if n == needMore {
+		if in.oversized != nil {
+			in.start += in.frame.forget(len(packet))
+		}
 		return nil, false, problem
 	}
 	in.start += n
@@ -238,8 +241,11 @@ func (in *input) next(lim frameLimits) (args [][]byte, more bool, problem string
 		}
 		return in.keep(args), true, ""
 	}
-	if bytes := count * argumentBytes; bytes >= headroom.Asking && !headroom.FitsInput(bytes) {
-		return nil, false, errNoRequestMemory
+	if bytes := count * argumentBytes; in.oversized == nil && bytes >= headroom.Asking && !headroom.FitsInput(bytes) {
+		in.oversized = commandName(packet)
+	}
+	if in.oversized != nil {
+		return in.keep(append(in.room(1), in.oversized)), true, ""
 	}
 	complete, args, _, _, err := redcon.ReadNextCommand(packet, in.room(int(count)))
 	if err != nil || !complete {
@@ -253,7 +259,7 @@ func (in *input) next(lim frameLimits) (args [][]byte, more bool, problem string
 // whole returns the arguments and the length of a command of which nothing was looked at yet. n is 0 if it isn't all there, or not as
 // clients usually send it: then the framer knows.
 func (in *input) whole(packet []byte, lim frameLimits) (args [][]byte, n int) {
-	if in.frame.pos+in.frame.seen > 0 || lim.unauth || len(packet) == 0 || packet[0] != '*' {
+	if in.frame.multibulk || in.frame.seen > 0 || lim.unauth || len(packet) == 0 || packet[0] != '*' {
 		return nil, 0
 	}
 	count, at := usualLength(packet, 1)

@@ -194,16 +194,6 @@ func (s *Session) limitedByMemory() bool {
 	return !s.auth.mustAuth() && int64(len(s.in.buf)) < s.srv.opts.Limits.QueryBuffer.Load()-s.tx.bytes
 }
 
-// refuseInput answers a request that is too large to be read, and ends the session.
-func (s *Session) refuseInput() {
-	s.out.queue.begin()
-	s.Error(errNoRequestMemory)
-	s.write()
-	s.in.release()
-	s.linger() // Otherwise the unread input resets the connection before the client has the reply.
-	s.evict(overInput, errInputMemory.Error())
-}
-
 // read waits for input. If none came, the connection has ended or is idle.
 func (s *Session) read() (came, idle bool) {
 	for {
@@ -247,8 +237,7 @@ func (s *Session) read() (came, idle bool) {
 		case errors.Is(err, errNoTurn): // the session or the server is closing
 			return false, false
 		case errors.Is(err, errInputMemory), errors.Is(err, errInputLimit) && s.limitedByMemory():
-			s.refuseInput()
-			return false, false
+			s.in.skipCommand()
 		case errors.Is(err, errInputLimit), errors.Is(err, errTotalInput):
 			s.evict(overInput, err.Error())
 			return false, false
@@ -292,10 +281,7 @@ func (s *Session) round() bool {
 		}
 		if problem != "" {
 			s.flush()
-			if problem != errNoRequestMemory {
-				problem = "ERR " + problem
-			}
-			s.Error(problem)
+			s.Error("ERR " + problem)
 			s.ending = true
 			break
 		}

@@ -174,4 +174,5 @@ func (t *transactions) clearWatch() {
 		*w = watching{}
 		t.watched.clear()
 	}
+	t.watch.refused = false
 }

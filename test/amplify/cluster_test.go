@@ -90,8 +90,8 @@ func (c *client) run(choices [][]request) {
 	}
 }
 
-// largestRequest stays below the size at which a node closes the connection instead of reading on.
-const largestRequest = 16 << 20
+// largestRequest is above the size that a node accepts. Larger ones would only take longer to send.
+const largestRequest = 64 << 20
 
 // try creates the fixture of a request under a new key, and sends the request. It reports whether
 // the fixture has fitted.

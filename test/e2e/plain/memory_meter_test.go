@@ -45,6 +45,28 @@ func TestConfiguredMemoryLimit(t *testing.T) {
 	n.await("SETRANGE large 300000000 x", "300000001")
 }
 
+// TestOversizedCommands pipelines commands that the node cannot read.
+func TestOversizedCommands(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Loopback: true,
+		Args: []string{"--quorate-memory-limit", "128mb"}})
+	conn, large := e2e.DialNode(t, c, 0), strings.Repeat("x", 40<<20)
+	steps := [][2]string{
+		{"SET k 1", "OK"}, {"SET k LARGE", "OOM"}, {"INCR k", "2"},
+		{"MULTI", "OK"}, {"INCR k", "QUEUED"}, {"SET k LARGE", "OOM"}, {"EXEC", "EXECABORT"},
+		{"WATCH LARGE", "OOM"}, {"MULTI", "OK"}, {"INCR k", "QUEUED"}, {"EXEC", "nil"},
+		{"MULTI", "OK"}, {"INCR k", "QUEUED"}, {"EXEC", "3"},
+	}
+	for _, step := range steps {
+		conn.Send(strings.Fields(strings.Replace(step[0], "LARGE", large, 1))...)
+	}
+	e2e.Must(t, conn.Flush())
+	for _, step := range steps {
+		if reply, err := conn.Receive(); err != nil || !strings.Contains(oneLine(reply), step[1]) {
+			t.Fatalf("%s replies %.100s, %v; want %s", step[0], oneLine(reply), err, step[1])
+		}
+	}
+}
+
 // survives sends a command, which may be refused, and returns the start of its reply.
 func (n limitedNode) survives(args ...string) string {
 	n.t.Helper()
