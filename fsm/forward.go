@@ -77,7 +77,7 @@ const (
 // AppendForward encodes a batch for the node that will run it. watch returns the number under which
 // that node holds a watch. If it returns false, the transaction aborts as if a key had changed.
 func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byte {
-	dst = append(slices.Grow(dst, forwardSize(u.Ops)), byte(u.Reply.Proto))
+	dst = append(slices.Grow(dst, u.ForwardSize()), byte(u.Reply.Proto))
 	dst = binary.AppendUvarint(dst, uint64(u.Client))
 	b := u.Borrowed()
 	dst = append(dst, bitIf(u.Waiter != nil, forwardWaits)|bitIf(u.ReadOnly, forwardReadOnly)|bitIf(b != nil, forwardBorrowed)|
@@ -96,7 +96,21 @@ func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byt
 	return dst
 }
 
-// forwardSize estimates the encoded size of operations, so that their buffer is allocated once.
+// ForwardSize estimates the encoded size of a batch, so that its buffer is allocated once.
+func (u *Unit) ForwardSize() int {
+	const perKey = 32
+	size := forwardSize(u.Ops)
+	if b := u.Borrowed(); b != nil {
+		for i := range b.Loans {
+			for j := range b.Loans[i].Keys {
+				k := &b.Loans[i].Keys[j]
+				size += perKey + len(k.Key) + len(k.Value)
+			}
+		}
+	}
+	return size
+}
+
 func forwardSize(ops []Op) int {
 	const header, perOp, perArg = 24, 16, 3
 	size := header

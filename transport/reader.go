@@ -137,7 +137,7 @@ func (in *input) grow(limit, totalLimit int64) error {
 		in.largeSeen.Store(true)
 	}
 	// A single line cannot be skipped, and is limited to maxLine.
-	if size > usualInput && in.frame.pos > 0 && !headroom.FitsInput(size) {
+	if size > usualInput && in.frame.pos > 0 && !headroom.FitsRequest(int64(len(in.buf)), size, min(in.frame.wants(), limit)) {
 		return errInputMemory
 	}
 	more := size - int64(cap(in.buf))

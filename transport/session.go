@@ -186,12 +186,7 @@ func (s *Session) inputLimit() int64 {
 	if s.auth.mustAuth() {
 		return s.srv.opts.Limits.UnauthenticatedQ.Load()
 	}
-	return min(s.srv.opts.Limits.QueryBuffer.Load()-s.tx.bytes, headroom.RequestLimit())
-}
-
-// limitedByMemory reports whether the free memory, and not a directive, sets inputLimit.
-func (s *Session) limitedByMemory() bool {
-	return !s.auth.mustAuth() && int64(len(s.in.buf)) < s.srv.opts.Limits.QueryBuffer.Load()-s.tx.bytes
+	return s.srv.opts.Limits.QueryBuffer.Load() - s.tx.bytes
 }
 
 // read waits for input. If none came, the connection has ended or is idle.
@@ -236,7 +231,7 @@ func (s *Session) read() (came, idle bool) {
 			}
 		case errors.Is(err, errNoTurn): // the session or the server is closing
 			return false, false
-		case errors.Is(err, errInputMemory), errors.Is(err, errInputLimit) && s.limitedByMemory():
+		case errors.Is(err, errInputMemory):
 			s.in.skipCommand()
 		case errors.Is(err, errInputLimit), errors.Is(err, errTotalInput):
 			s.evict(overInput, err.Error())

@@ -91,7 +91,7 @@ func (t *transactions) add(node *Node, args [][]byte, at *slotLocation) error {
 	if t.bytes+bytes > t.limits.QueryBuffer.Load() {
 		return errInputLimit
 	}
-	if t.bytes+bytes > headroom.RequestLimit() || !t.queued.fits(bytes) {
+	if t.bytes+bytes > headroom.TransactionLimit() || !t.queued.fits(bytes) {
 		t.queue, t.bytes, t.spoiled = nil, 0, true
 		t.queued.clear()
 		return errInputMemory

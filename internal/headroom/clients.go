@@ -2,13 +2,26 @@ package headroom
 
 // This file derives the limits on the memory of clients from the meter.
 
-// leastRequest is the size of a request that any process accepts.
-const leastRequest = 8 << 20
+// leastTransaction is the size of a transaction that any process accepts.
+const leastTransaction = 8 << 20
 
-// RequestLimit returns the size of the largest request, or of a transaction's queue. A request is
-// copied three times on its way through the log, so it may take a quarter of the free memory. It
-// may always take an eighth of the capacity, so that a full node can still read it and refuse it.
-func RequestLimit() int64 { return max(process.reclaimable.Load()/4, Capacity()/8, leastRequest) }
+// TransactionLimit returns the largest size of a transaction's queue. It is copied three times on
+// its way through the log, so it may take a quarter of the free memory.
+func TransactionLimit() int64 {
+	return max(process.reclaimable.Load()/4, Capacity()/8, leastTransaction)
+}
+
+// FitsRequest reports whether the buffer for an arriving command may grow from held to size bytes.
+// The command has at least known bytes. A large one must leave room for its copies, and stay out
+// of the reserve, because other nodes may be sending commands of the same size.
+func FitsRequest(held, size, known int64) bool {
+	const copies = 3
+	r := process
+	if max(size, known) <= r.reserve()/16 {
+		return FitsInput(size)
+	}
+	return r.fits(size, max(copies*known-size-held, 0), r.reserve())
+}
 
 // FitsInput reports whether a buffer of n bytes for a client's input fits. Unlike Fits, it uses
 // most of the reserve, because a full node must read the commands that free memory.

@@ -119,12 +119,16 @@ func Fits(n int64) bool { return process.grant(n) }
 // Take is like Fits, but also reserves the bytes until the caller releases them with Give.
 func Take(n int64) bool { return process.take(n, process.reserve()) }
 
-// TakeReserve is like Take, but may use up the reserve. It is for brief work with small
+// TakeReserve is like Take, but may use half of the reserve. It is for brief work with small
 // allocations, such as deleting many keys.
-func TakeReserve(n int64) bool { return process.take(n, 0) }
+func TakeReserve(n int64) bool { return process.take(n, process.reserve()/2) }
 
 // Give releases a reservation of Take, once the bytes are allocated or no longer needed.
-func Give(n int64) { process.promised.Add(-n) }
+func Give(n int64) {
+	if n != 0 { // Most callers have reserved nothing, and need not contend for the counter.
+		process.promised.Add(-n)
+	}
+}
 
 // Promised returns the bytes that Take has reserved and Give has not released.
 func Promised() int64 { return process.promised.Load() }

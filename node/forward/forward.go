@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
@@ -496,6 +497,11 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 			return store.ErrNotLeader
 		}
 	}
+	reserved, fits := f.reserveCopies(u)
+	if !fits {
+		return store.ErrNoMemory
+	}
+	defer headroom.Give(reserved)
 	number, subscription := f.fw.next.Add(1), f.invalidations.numberFor(to.ID)
 	req := make([]byte, 16, 128) // For the ticket's term and the lock on all keys.
 	binary.BigEndian.PutUint64(req[8:], u.Held)

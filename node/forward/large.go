@@ -33,6 +33,30 @@ const maxRenewals = 64
 // reads. If those writers filled the limit, its reads would wait for them, and they for its end.
 const extraReads = 16
 
+// reserveCopies reserves the memory that a large batch needs on this node: its encoding, and for
+// writes the log entry and the data that come back. The caller must release the bytes.
+func (f *Group) reserveCopies(u *fsm.Unit) (bytes int64, fits bool) {
+	size := int64(u.ForwardSize())
+	if size < headroom.Asking/16 || u.Held != 0 { // Other parts of a held transaction may have run.
+		return 0, true
+	}
+	if bytes = size; f.id != First {
+		bytes += size // See address.
+	}
+	for i := range u.Ops {
+		if op := &u.Ops[i]; op.Writes() {
+			bytes += op.StoredBytes()
+		}
+	}
+	if u.Writes() {
+		bytes += size
+	}
+	if bytes < headroom.Asking {
+		return 0, true
+	}
+	return bytes, headroom.Take(bytes)
+}
+
 // keepRest leaves only the first piece of long replies in an answer. They count against the node's
 // budget until it has fetched the rest.
 func (s *serving) keepRest(node string, a *answer, b *budget.Budget) (err error) {

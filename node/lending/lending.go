@@ -162,6 +162,11 @@ func (l *Coordinator) Do(u *fsm.Unit) error {
 	if at := rules.OrFirst(l.n.Map().Level); !at.Has(rules.LendsKeys) {
 		return &rules.NeededError{What: "a command with keys in several groups", Level: rules.LendsKeys, Now: at}
 	}
+	reserved, ok := reserveRouting(u)
+	if !ok {
+		return nil
+	}
+	defer headroom.Give(reserved)
 	s := &operation{Unit: u}
 	if u.Waiter != nil {
 		return l.block(s)

@@ -26,7 +26,7 @@ func (l *Coordinator) DoPipeline(p *fsm.Pipeline) error {
 	keys := 0
 	for i, u := range p.Units {
 		keys += len(u.Ops[0].NeededKeys(fsm.MostDatabases))
-		if i > 0 && (keys > knob.TogetherKeys.Of(maxBatchKeys) || headroom.Low(int64(keys)*keyCost)) {
+		if i > 0 && (keys > knob.TogetherKeys.Of(maxBatchKeys) || headroom.Low(int64(keys)*lockingCost.bytes)) {
 			p.Units = p.Units[:i]
 			break
 		}

@@ -38,41 +38,13 @@ import (
 // store.ErrOverloaded if the others already hold more. It also caps each budget for reads.
 const maxValues = 1 << 30
 
-// keyCost bounds the memory that a key needs during a transaction, without its value, on a node that
-// leads all of its shards.
-const keyCost = 2 << 10
-
-// reserveKeyMemory reserves memory for the keys of an operation. On success, the caller must call
-// release. On failure, it writes an error reply.
-func reserveKeyMemory(u *fsm.Unit) (release func(), ok bool) {
-	op := u.Ops[0]
-	args := len(op.Args)
-	for i := range op.Tx {
-		args += len(op.Tx[i].Args)
-	}
-	if int64(args)*keyCost < headroom.Asking {
-		return func() {}, true
-	}
-	need := int64(len(op.NeededKeys(fsm.MostDatabases))) * keyCost
-	if need < headroom.Asking {
-		return func() {}, true
-	}
-	if !headroom.TakeReserve(need) {
-		u.Unaffordable(0)
-		u.Reply.Raw(u.Ops[0].Raw)
-		u.Ops[0] = op
-		return nil, false
-	}
-	return func() { headroom.Give(need) }, true
-}
-
 // transact runs an operation under key locks, and retries after transient errors.
 func (l *Coordinator) transact(s *operation) error {
-	release, ok := reserveKeyMemory(s.Unit)
+	reserved, ok := reserveKeys(s.Unit, lockingCost)
 	if !ok {
 		return nil
 	}
-	defer release()
+	defer headroom.Give(reserved)
 	counted, turn := false, backlogTurn{l: l}
 	defer turn.end()
 	err := l.retryUntil(s.Budget, func() (time.Duration, error) {

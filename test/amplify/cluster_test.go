@@ -17,7 +17,10 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-var clusterTime = flag.Duration("amplify.time", 0, "how long TestLimitedCluster runs; 0 skips it")
+var (
+	clusterTime = flag.Duration("amplify.time", 0, "how long TestLimitedCluster runs; 0 skips it")
+	softLimit   = flag.Bool("amplify.soft", false, "let nodes survive above their limit, so that you can profile them")
+)
 
 // A request is a recipe that is valid for its command.
 type request struct {
@@ -47,8 +50,7 @@ func TestLimitedCluster(t *testing.T) {
 	for _, shards := range []int{1, 4} {
 		t.Run(fmt.Sprint("shards=", shards), func(t *testing.T) {
 			t.Parallel()
-			c, _ := harness.NewLimited(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3,
-				Args: []string{"--appendonly", "yes", "--quorate-initial-groups", fmt.Sprint(shards)}}, 256)
+			c := limitedCluster(t, shards)
 			var clients sync.WaitGroup
 			for node := range c.Len() {
 				conn, err := wire.Dial(context.Background(), c.Addr(node), 2*time.Minute)
@@ -62,6 +64,17 @@ func TestLimitedCluster(t *testing.T) {
 			clients.Wait()
 		})
 	}
+}
+
+func limitedCluster(t *testing.T, shards int) *harness.Cluster {
+	o := harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3, Loopback: true, Dir: "/var/tmp",
+		Args: []string{"--appendonly", "yes", "--quorate-initial-groups", fmt.Sprint(shards)}}
+	if *softLimit {
+		o.Args = append(o.Args, "--quorate-memory-limit", "256mb")
+		return harness.New(t, o)
+	}
+	c, _ := harness.NewLimited(t, o, 256)
+	return c
 }
 
 // A client sends requests to one node.

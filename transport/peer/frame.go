@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+
+	"github.com/quorate/quorate/internal/headroom"
 )
 
 // A frame, all integers big-endian:
@@ -74,8 +76,9 @@ type frame struct {
 }
 
 // frameReader reads frames. A frame that fits the read buffer is used in place;
-// a larger one gets memory in steps, as its bytes arrive, never by the length it
-// claims. The buffer is small until that matters: most connections of a large cluster carry next to nothing. Not safe for concurrent use.
+// a larger one gets memory in steps, as its bytes arrive, unless it comes from a
+// node of the cluster and fits. The buffer is small until that matters: most connections of a
+// large cluster carry next to nothing. Not safe for concurrent use.
 type frameReader struct {
 	src  *frameSource
 	br   *bufio.Reader
@@ -147,7 +150,14 @@ func (r *frameReader) next() (frame, error) {
 		return frame{}, err
 	}
 	f.owned = true
-	f.body, err = readStepwise(r.br, total-headerLen, r.step)
+	step := r.step
+	if step == trustedStep && total >= headroom.Asking {
+		// Steps would leave as much garbage as the frame has bytes.
+		if headroom.Collect(int64(total)); int64(total) < headroom.Left() {
+			step = total
+		}
+	}
+	f.body, err = readStepwise(r.br, total-headerLen, step)
 	return f, err
 }
 
