@@ -17,6 +17,7 @@ import (
 func (n *Node) offerServices() {
 	n.core.Mux.HandleInline(core.SvcStatus, n.serveStatus)
 	n.core.Mux.Handle(core.SvcHello, n.serveHello)
+	n.core.Mux.Handle(core.SvcFits, n.core.ServeFits)
 	n.Settings.RegisterServices()
 	n.Bootstrap.RegisterServices()
 	n.core.RegisterServices()
@@ -119,7 +120,7 @@ var _ = map[byte]struct{}{
 	core.SvcPauseWrites: {}, core.SvcSnapshotting: {}, forward.SvcHeldUnit: {},
 	forward.SvcHold: {}, forward.SvcLetGo: {}, forward.SvcShard: {},
 	forward.SvcShardChanged: {}, core.SvcCaughtUp: {}, core.SvcAdvance: {}, core.SvcLags: {},
-	core.SvcHalted: {},
+	core.SvcHalted: {}, core.SvcFits: {},
 	// Package forward.
 	41: {}, 42: {}, 43: {}, 44: {},
 	// Package delivery.

@@ -90,6 +90,10 @@ type GroupOptions struct {
 	// SharedMemory, if set, makes commands wait while the node evicts keys.
 	SharedMemory SharedMemory
 
+	// FitsAt, if set, reports whether other nodes can allocate the bytes for a large write. It may
+	// block for a few seconds, and calls bytes for each attempt.
+	FitsAt func(nodes []string, bytes func() int64) bool
+
 	// SnapshotTurn, if set, is called before a large snapshot, and end after it. Unless force is set,
 	// it may postpone the snapshot by returning false. It may block for a few seconds.
 	SnapshotTurn func(g *Group, force bool) (end func(), ok bool)

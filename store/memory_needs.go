@@ -12,7 +12,7 @@ import (
 
 // This file keeps large commands from exhausting the process's memory limit, which is independent
 // of maxmemory. The primary estimates their needs and reserves that much (package headroom) before
-// it logs them.
+// it logs them. It also asks the followers whether they have that much (GroupOptions.FitsAt).
 //
 // Other limits are logged at the start of an entry (build_entry.go), so that all replicas refuse
 // the same commands. One is the entry's allowance, the memory that its commands may allocate.
@@ -30,6 +30,7 @@ const copies = 3
 // release when the batch is done.
 func (s *shardState) affords(u *fsm.Unit) (release func()) {
 	var promised, largest int64
+	var large []int // The operations that have a reservation.
 	for i := range u.Ops {
 		own, shared := s.needs(&u.Ops[i])
 		switch {
@@ -40,18 +41,35 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 			headroom.Give(own)
 			u.Unaffordable(i)
 		default:
-			promised, largest = promised+own, max(largest, shared)
+			promised, largest, large = promised+own, max(largest, shared), append(large, i)
 		}
 	}
 	if promised+largest == 0 {
 		return func() {}
 	}
-	return func() {
+	give := func() {
 		if headroom.Give(promised); largest > 0 {
 			s.promised.change(largest, 0)
 		}
 	}
+	if !u.Writes() || s.fitsAtReplicas == nil {
+		return give
+	}
+	proposedBytes.Add(promised)
+	if !s.fitsAtReplicas(func() int64 { return proposedBytes.Load() + largest }) {
+		for _, i := range large {
+			u.Unaffordable(i)
+		}
+	}
+	return func() {
+		proposedBytes.Add(-promised)
+		give()
+	}
 }
+
+// proposedBytes is what the waiting writes of all shards of the process need together. Followers
+// need it too.
+var proposedBytes atomic.Int64
 
 // needs returns how many bytes an operation needs while it waits, and how many only when it runs.
 // The former (own) add up over all waiting operations. Of the latter (shared), the shard reserves
@@ -75,13 +93,9 @@ func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 	} else { // The shard limits the sum of small write-backs; see fsm/lending_backlog.go.
 		demand = max(demand, n*transferCopies())
 	}
-	switch {
-	case !s.machine.Level().Has(rules.Allowances):
+	if !s.machine.Level().Has(rules.Allowances) {
 		// Without allowances, nothing limits what the operations of an entry allocate together.
 		return own + demand, 0
-	case demand >= headroom.Asking && op.Writes():
-		// Each node that leads one of this process's shards may be admitting as large a write now.
-		return own, demand * primaryNodes()
 	}
 	return own, demand
 }

@@ -33,9 +33,7 @@ func (s *shardState) allowance(reqs []*request) int64 {
 	}
 	share := free / 4 * 3 / shards // The rest is for the growth between two calls of awaitNeighbors.
 	if reserved := s.promised.bytes(); max(reserved, headroom.Asking) > share {
-		// Leave out what other shards have reserved. Primaries on other nodes may be counting on
-		// the same memory, so divide the rest among the nodes.
-		unclaimed := (free - headroom.Promised() + reserved) / primaryNodes()
+		unclaimed := free - headroom.Promised() + reserved // Other shards have reserved the rest.
 		share = max(share, min(s.largestDemand(reqs), max(unclaimed, headroom.Asking)))
 	}
 	return min(free, share+leastShare+copies*requestBytes(reqs))
@@ -77,10 +75,16 @@ func (g *Group) awaitNeighbors() {
 	g.flight.drain()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	AwaitAllApplied(ctx, g.stopped)
+}
+
+// AwaitAllApplied waits until all shards of the process have applied what is now in their logs, ctx
+// is done or stop is closed. It skips a shard that has not recovered from an earlier timeout.
+func AwaitAllApplied(ctx context.Context, stop <-chan struct{}) {
 	for key, overdue := range neighbors.Range {
 		r := key.(*Replica)
 		for last := r.lastIndex(); r.hasApplied(overdue.(uint64)) && !r.hasApplied(last); {
-			if !retry.SleepOrStop(ctx, g.stopped, time.Millisecond) {
+			if !retry.SleepOrStop(ctx, stop, time.Millisecond) {
 				// Do not wait for this replica again until it has applied that index.
 				neighbors.CompareAndSwap(r, overdue, last)
 				break
@@ -98,4 +102,12 @@ func primaryNodes() int64 {
 		}
 	}
 	return int64(max(len(nodes), 1))
+}
+
+// memberNodes returns the IDs of the nodes that have a replica of the shard.
+func (r *Replica) memberNodes() (nodes []string) {
+	for _, m := range r.members() {
+		nodes = append(nodes, slots.NodeOf(string(m.ID)))
+	}
+	return nodes
 }

@@ -29,6 +29,8 @@ type shardState struct {
 	gate           *gate              // delays commands, as while slots are handed over
 	clients        foreground         // the client load, by which background work is paced
 
+	fitsAtReplicas func(bytes func() int64) bool // See GroupOptions.FitsAt. It may be nil.
+
 	mu      sync.RWMutex // the shard's lock; guards machine and unusable
 	machine *fsm.Machine
 	// unusable is why the machine must not be used, or nil. It is ErrNotLeader after a panic or a

@@ -69,7 +69,10 @@ func InReserve() bool { return process.reclaimable.Load() < process.reserve()/4*
 // Spare returns how much the process can allocate after n bytes, and still be clearly short of
 // Exhausted. It is negative if n bytes do not fit. It is for work that can be abandoned, and is
 // cheaper to repeat than an index build.
-func Spare(n int64) int64 { return process.untilExhausted(n + process.reserve()/8) }
+func Spare(n int64) int64 {
+	// Reservations count until they are released, so a part of them is already allocated.
+	return process.untilExhausted(n + process.reserve()/8 + Promised()/2)
+}
 
 // untilExhausted returns the distance to Exhausted after n more bytes have been allocated.
 func (r *tracker) untilExhausted(n int64) int64 {

@@ -83,6 +83,8 @@ type Options struct {
 	Swap func(a, b int) error
 	// Removed reports whether this node was removed, and so learns of no new primary. It may be nil.
 	Removed func() bool
+	// FitsAt reports whether other nodes can allocate the bytes. It may be nil.
+	FitsAt func(nodes []string, bytes func() int64) bool
 }
 
 // A Forwarder makes several nodes appear as one server. It tracks the commands that this node
@@ -497,7 +499,7 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 			return store.ErrNotLeader
 		}
 	}
-	reserved, fits := f.reserveCopies(u)
+	reserved, fits := f.reserveCopies(to, u)
 	if !fits {
 		return store.ErrNoMemory
 	}

@@ -33,9 +33,9 @@ const maxRenewals = 64
 // reads. If those writers filled the limit, its reads would wait for them, and they for its end.
 const extraReads = 16
 
-// reserveCopies reserves the memory that a large batch needs on this node: its encoding, and for
-// writes the log entry and the data that come back. The caller must release the bytes.
-func (f *Group) reserveCopies(u *fsm.Unit) (bytes int64, fits bool) {
+// reserveCopies reserves the memory for encoding a large batch, and checks that the primary can
+// receive and decode it. If both fit, the caller must release the bytes.
+func (f *Group) reserveCopies(to *slots.Node, u *fsm.Unit) (bytes int64, fits bool) {
 	size := int64(u.ForwardSize())
 	if size < headroom.Asking/16 || u.Held != 0 { // Other parts of a held transaction may have run.
 		return 0, true
@@ -43,18 +43,19 @@ func (f *Group) reserveCopies(u *fsm.Unit) (bytes int64, fits bool) {
 	if bytes = size; f.id != First {
 		bytes += size // See address.
 	}
-	for i := range u.Ops {
-		if op := &u.Ops[i]; op.Writes() {
-			bytes += op.StoredBytes()
-		}
-	}
-	if u.Writes() {
-		bytes += size
-	}
 	if bytes < headroom.Asking {
-		return 0, true
+		bytes = 0
+	} else if !headroom.Take(bytes) {
+		return 0, false
 	}
-	return bytes, headroom.Take(bytes)
+	for i := range u.Ops {
+		size += u.Ops[i].StoredBytes() // This bounds the decoded arguments.
+	}
+	if ask := f.fw.opt.FitsAt; ask != nil && !ask([]string{to.ID}, func() int64 { return size }) {
+		headroom.Give(bytes)
+		return 0, false
+	}
+	return bytes, true
 }
 
 // keepRest leaves only the first piece of long replies in an answer. They count against the node's

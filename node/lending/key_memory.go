@@ -1,6 +1,9 @@
 package lending
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 )
@@ -39,7 +42,8 @@ func (c keyCost) atMost(op *fsm.Op) int64 {
 	return bytes
 }
 
-// reserveRouting reserves the memory for finding the distinct keys of an operation. See reserve.
+// reserveRouting reserves the memory for finding the distinct keys of an operation. The caller must
+// give the bytes back to the meter. If they do not fit, it writes an error reply.
 func reserveRouting(u *fsm.Unit) (reserved int64, ok bool) {
 	var bytes int64
 	if op := &u.Ops[0]; routingCost.atMost(op) >= headroom.Asking {
@@ -50,45 +54,40 @@ func reserveRouting(u *fsm.Unit) (reserved int64, ok bool) {
 	return reserve(u, bytes)
 }
 
-// reserveKeys reserves the memory for a step of an operation. See reserve.
-func reserveKeys(u *fsm.Unit, c keyCost) (reserved int64, ok bool) {
-	if op := &u.Ops[0]; c.atMost(op) >= headroom.Asking {
-		return reserve(u, c.of(op.NeededKeys(fsm.MostDatabases)))
+// reserveKeys is like reserveRouting for a later step, in which the other nodes take part. They
+// need up to as much memory for it, so it asks them too.
+func (l *Coordinator) reserveKeys(u *fsm.Unit, c keyCost) (reserved int64, ok bool) {
+	op := &u.Ops[0]
+	if c.atMost(op) < headroom.Asking {
+		return 0, true
 	}
-	return 0, true
+	reserved, ok = reserve(u, c.of(op.NeededKeys(fsm.MostDatabases)))
+	if !ok || l.opt.FitsAt == nil || l.opt.FitsAt(slices.Collect(maps.Keys(l.n.Map().Nodes)), func() int64 { return reserved }) {
+		return reserved, ok
+	}
+	headroom.Give(reserved)
+	replyNoMemory(u)
+	return 0, false
 }
 
-// reserve takes bytes from the meter, unless they are few. The caller must give them back. If they
-// do not fit, it writes an error reply.
 func reserve(u *fsm.Unit, bytes int64) (reserved int64, ok bool) {
 	if bytes < headroom.Asking {
 		return 0, true
 	}
-	op, take := u.Ops[0], headroom.Take
-	if op.Growth() == 0 { // A full node must still read and delete keys.
+	take := headroom.Take
+	if u.Ops[0].Growth() == 0 { // A full node must still read and delete keys.
 		take = headroom.TakeReserve
 	}
-	if take(bytes) {
-		return bytes, true
+	if !take(bytes) {
+		replyNoMemory(u)
+		return 0, false
 	}
+	return bytes, true
+}
+
+func replyNoMemory(u *fsm.Unit) {
+	op := u.Ops[0]
 	u.Unaffordable(0)
 	u.Reply.Raw(u.Ops[0].Raw)
 	u.Ops[0] = op
-	return 0, false
-}
-
-// fitsLocks reports whether this node has the memory for another node's transaction, which locks
-// these keys in one of that many shards. That node has checked only its own memory, but this one may
-// be about to use as much for its own clients. The keys of other shards arrive by replication.
-func fitsLocks(keys []fsm.NeededKey, shards int) bool {
-	const mostShards = 3 // Assuming more would refuse transactions with most keys in one shard.
-	bytes := lockingCost.of(keys) * int64(min(shards, mostShards))
-	if bytes < headroom.Asking {
-		return true
-	}
-	fits := headroom.TakeReserve(bytes)
-	if fits {
-		headroom.Give(bytes)
-	}
-	return fits
 }

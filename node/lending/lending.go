@@ -93,6 +93,8 @@ type Options struct {
 	Machine      fsm.Options // the shards' options, for the scratch state machines that run reads
 	Logger       hclog.Logger
 	RetriesEnded func() bool // reports whether failed attempts must not be retried; it may be nil
+	// FitsAt reports whether other nodes can allocate the bytes. It may be nil.
+	FitsAt func(nodes []string, bytes func() int64) bool
 }
 
 // Coordinator drives the cross-shard transactions of this node's clients. It also completes the

@@ -357,8 +357,6 @@ func (l *Coordinator) serveLend(_ context.Context, from string, r *reader) ([]by
 		return nil, store.ErrNotLeader
 	case l.n.Map().Groups[tx.Home] == nil:
 		return nil, store.ErrUnserved // Recovery could not ask for the transaction's outcome.
-	case tx.Held == 0 && !fitsLocks(keys, len(l.n.Map().Groups)):
-		return nil, store.ErrNoMemory
 	}
 	watch, err := l.watchHeld(from, watched)
 	if err != nil {

@@ -252,7 +252,7 @@ func valuesOf(looks []*look) []fsm.HeldKey {
 // read runs a read-only operation optimistically. It returns false if the caller must use transact
 // instead.
 func (l *Coordinator) read(s *operation) (done bool, err error) {
-	reserved, ok := reserveKeys(s.Unit, readingCost)
+	reserved, ok := l.reserveKeys(s.Unit, readingCost)
 	if !ok {
 		return true, nil
 	}

@@ -40,7 +40,7 @@ const maxValues = 1 << 30
 
 // transact runs an operation under key locks, and retries after transient errors.
 func (l *Coordinator) transact(s *operation) error {
-	reserved, ok := reserveKeys(s.Unit, lockingCost)
+	reserved, ok := l.reserveKeys(s.Unit, lockingCost)
 	if !ok {
 		return nil
 	}
