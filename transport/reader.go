@@ -45,6 +45,7 @@ type input struct {
 	frame framer
 	full  bool // the last read filled the buffer
 	much  bool // it brought so much that there may be more
+	small bool // Rounds stay short, and with them their arguments and replies.
 
 	queue inputQueue // arrived after buf
 
@@ -79,7 +80,7 @@ func scaled(size int) int {
 // before are no longer valid.
 func (in *input) fill(conn net.Conn, wait bool, limit, totalLimit int64) (n int, err error) {
 	in.compact()
-	if len(in.buf) == cap(in.buf) || in.full && cap(in.buf) < scaled(usualInput) {
+	if len(in.buf) == cap(in.buf) || in.full && !in.small && cap(in.buf) < scaled(usualInput) {
 		if int64(len(in.buf)) >= limit {
 			return 0, errInputLimit
 		}
@@ -96,7 +97,7 @@ func (in *input) fill(conn net.Conn, wait bool, limit, totalLimit int64) (n int,
 	}
 	in.buf = in.buf[:len(in.buf)+n]
 	in.full = len(in.buf) == cap(in.buf)
-	in.much = in.full || n >= scaled(muchInput)
+	in.much = !in.small && (in.full || n >= scaled(muchInput))
 	return n, err
 }
 

@@ -205,6 +205,7 @@ func (s *Session) read() (came, idle bool) {
 			}
 			s.conn.SetReadDeadline(deadline)
 		}
+		s.in.small = s.auth.mustAuth()
 		n, err := s.in.receive(wait)
 		if n > 0 {
 			s.notePause(n)

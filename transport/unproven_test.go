@@ -31,3 +31,20 @@ func TestUnprovenDoesNotRead(t *testing.T) {
 	go io.WriteString(c, strings.Repeat("ping\r\n", 3_000_000))
 	eventually(t, "it is closed", func() bool { return s.Stats().Connected == 0 })
 }
+
+// TestUnauthenticatedBuffersStaySmall pipelines many commands before a login.
+func TestUnauthenticatedBuffersStaySmall(t *testing.T) {
+	const commands = 50_000
+	s, _, addr := plainServer(t)
+	s.Users().DefaultPassword("secret")
+	c := dial(t, addr)
+	go func() { _, _ = io.WriteString(c, strings.Repeat("ping\r\n", commands)) }() // A failure ends the reads.
+	for range commands {
+		if line, err := c.r.ReadString('\n'); err != nil || !strings.HasPrefix(line, "-NOAUTH") {
+			t.Fatalf("got %q, %v", line, err)
+		}
+	}
+	if held := s.Stats().InputBuffers; held > smallInput {
+		t.Errorf("the input buffer has %d bytes", held)
+	}
+}
