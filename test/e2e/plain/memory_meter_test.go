@@ -67,6 +67,25 @@ func TestOversizedCommands(t *testing.T) {
 	}
 }
 
+// TestSmallFollowerIsAsked sends commands that fit on all nodes but one.
+func TestSmallFollowerIsAsked(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3, Loopback: true,
+		Args: []string{"--quorate-memory-limit", "512mb", "--quorate-initial-groups", "2"}})
+	n, mset := limitedNode{Cluster: c, t: t}, []string{"MSET"}
+	for i := range 35_000 {
+		mset = append(mset, fmt.Sprintf("%0300d", i), "v")
+	}
+	e2e.Text(t, c.Addr(2), "CONFIG", "SET", "quorate-memory-limit", "128mb")
+	for _, args := range [][]string{{"SETRANGE", "k", "120000000", "x"}, {"SET", "k", strings.Repeat("x", 40<<20)}, mset} {
+		if got := n.survives(args...); !strings.HasPrefix(got, "OOM ") {
+			t.Errorf("%s replies %q", args[0], got)
+		}
+	}
+	n.await("SET k v", "OK")
+	e2e.Must(t, c.Terminate(2))
+	n.await("SETRANGE k 120000000 x", "120000001")
+}
+
 // survives sends a command, which may be refused, and returns the start of its reply.
 func (n limitedNode) survives(args ...string) string {
 	n.t.Helper()
