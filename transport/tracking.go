@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/resp"
 )
@@ -46,17 +47,18 @@ type tracker struct {
 	starting atomic.Int64 // clients that are about to be entered
 	limit    atomic.Int64 // tracking-table-max-keys; 0: none
 
-	mu       sync.Mutex
-	tracked  map[int64]*tracking
-	keys     map[string]map[int64]struct{} // who has read a key
-	items    int                           // sum of those
-	prefixes map[string]*prefix
-	lengths  map[int]int       // prefixes by length
-	pending  []*prefix         // prefixes with changed keys
-	notices  uint64            // how often groups have said that any of their keys may have changed
-	noticeOf map[uint32]uint64 // the number of each group's last one
-	lookup   func(id int64) *Session
-	send     func(c *tracking, keys []string) // to a session of another node; must not block
+	mu        sync.Mutex
+	tracked   map[int64]*tracking
+	keys      map[string]map[int64]struct{} // who has read a key
+	items     int                           // sum of those
+	nameBytes int                           // The total length of the keys.
+	prefixes  map[string]*prefix
+	lengths   map[int]int       // prefixes by length
+	pending   []*prefix         // prefixes with changed keys
+	notices   uint64            // how often groups have said that any of their keys may have changed
+	noticeOf  map[uint32]uint64 // the number of each group's last one
+	lookup    func(id int64) *Session
+	send      func(c *tracking, keys []string) // to a session of another node; must not block
 }
 
 // prefix is a prefix that is tracked in BCAST mode.
@@ -120,7 +122,7 @@ func (t *tracker) stop(c *tracking) {
 		}
 	}
 	if len(t.tracked) == 0 {
-		t.keys, t.items = map[string]map[int64]struct{}{}, 0
+		t.keys, t.items, t.nameBytes = map[string]map[int64]struct{}{}, 0, 0
 	}
 }
 
@@ -135,18 +137,28 @@ func (t *tracker) remember(c *tracking, key []byte) {
 	if who == nil {
 		who = map[int64]struct{}{}
 		t.keys[string(key)] = who
+		t.nameBytes += len(key)
 	}
 	if _, twice := who[c.id]; !twice {
 		who[c.id] = struct{}{}
 		t.items++
 	}
 	t.tracked[c.id].emptiedBy = 0
-	for limit := t.limit.Load(); limit > 0 && int64(len(t.keys)) > limit; {
+	// Free more than was added, so that the table shrinks if memory becomes short.
+	target := max(headroom.CacheLimit(), t.bytesLocked()-2*(trackedKeyBytes+int64(len(key))))
+	for limit := t.limit.Load(); limit > 0 && int64(len(t.keys)) > limit || t.bytesLocked() > target; {
 		for victim := range t.keys { // any will do
 			t.notifyLocked(victim, -1, false)
 			break
 		}
 	}
+}
+
+// These estimate the memory of a tracked key without its name, and of each client that has read it.
+const trackedKeyBytes, readerBytes = 256, 24
+
+func (t *tracker) bytesLocked() int64 {
+	return int64(len(t.keys)*trackedKeyBytes + t.nameBytes + t.items*readerBytes)
 }
 
 // enforce brings the table below its limit after that was lowered.
@@ -206,10 +218,12 @@ func (t *tracker) notifyLocked(key string, by int64, tentative bool) {
 		}
 	}
 	t.items -= len(who)
+	t.nameBytes -= len(key)
 	delete(t.keys, key)
 	if _, read := who[by]; read && tentative && t.tracked[by] != nil && t.tracked[by].noLoop {
 		t.keys[key] = map[int64]struct{}{by: {}}
 		t.items++
+		t.nameBytes += len(key)
 	}
 }
 
@@ -268,7 +282,7 @@ func (t *tracker) replacedIn(group uint32) {
 // forgetAllLocked notifies clients that any key may have changed, but for those that a notice later than before has left with an empty
 // cache. With BCAST it isn't known whether it still is.
 func (t *tracker) forgetAllLocked(notice, before uint64) {
-	t.keys, t.items = map[string]map[int64]struct{}{}, 0
+	t.keys, t.items, t.nameBytes = map[string]map[int64]struct{}{}, 0, 0
 	m := &invalidation{}
 	for _, id := range slices.Sorted(maps.Keys(t.tracked)) {
 		if c := t.tracked[id]; c.bcast || c.emptiedBy <= before {
@@ -294,6 +308,7 @@ func (t *tracker) Missed(reader, client int64, key []byte) {
 		}
 		delete(who, reader)
 		if t.items--; len(who) == 0 {
+			t.nameBytes -= len(key)
 			delete(t.keys, string(key))
 		}
 		if !c.noLoop || client != reader {

@@ -37,3 +37,12 @@ func FitsState(n, held int64) bool {
 	r := process
 	return held+n <= r.reserve()/4 || !r.low(n) && (n < Asking || r.grant(n))
 }
+
+// CacheLimit returns how many bytes a table may hold whose entries can be dropped at any time. It
+// uses the last measurement, so it is cheap.
+func CacheLimit() int64 {
+	if Ample() {
+		return Capacity() / 4
+	}
+	return process.reserve() / 4
+}

@@ -86,6 +86,20 @@ func TestSmallFollowerIsAsked(t *testing.T) {
 	n.await("SETRANGE k 120000000 x", "120000001")
 }
 
+// TestTrackedKeysAreBounded reads keys whose names exceed the node's memory together.
+func TestTrackedKeysAreBounded(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Loopback: true,
+		Args: []string{"--quorate-memory-limit", "128mb"}})
+	conn := e2e.DialNode(t, c, 0)
+	e2e.Do(t, conn, "CLIENT", "TRACKING", "ON")
+	for i := range 3000 {
+		e2e.Do(t, conn, "GET", fmt.Sprintf("%050000d", i))
+	}
+	if keys := e2e.InfoNumber(t, c.Addr(0), "stats", "tracking_total_keys"); keys == 0 || keys*50_000 > 32<<20 {
+		t.Errorf("%d keys are tracked", keys)
+	}
+}
+
 // survives sends a command, which may be refused, and returns the start of its reply.
 func (n limitedNode) survives(args ...string) string {
 	n.t.Helper()
