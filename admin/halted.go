@@ -90,6 +90,9 @@ func haltReport(h node.Halted) string {
 			fmt.Fprintf(&text, "  Operation %d, before it: %s\n", o.Number, o.Text(arguments))
 		}
 	}
+	if h.Applied {
+		skip = "The operation cannot be left out, because this node has applied it before."
+	}
 	if h.Needs > 0 {
 		return text.String() + fmt.Sprintf("Another replica has applied the entry, but the shard's %d MiB do not fit here. Raise the memory limit.\n", h.Needs>>20)
 	}

@@ -18,7 +18,7 @@ func newForwarder(n *Node) *forward.Forwarder {
 	return forward.New(forwarding{n}, forward.Options{Cluster: n.core.ClusterMode(), Databases: n.core.Options.Databases, Logger: n.core.Log,
 		Tracker: n.core.Options.Tracker, OnServer: n.core.Options.OnServer, OnUnit: n.core.Options.OnForwarded, Refusal: n.refusal, Across: n.Lending, Swap: n.swaps.SwapDatabases,
 		Machine: n.sharedOptions().Machine, Strict: n.core.Options.StrictPipelines, Delivery: n.delivery, Pipeline: n.Lending.DoPipeline,
-		Removed: n.core.Removed, FitsAt: n.core.FitsAt})
+		Removed: n.core.Removed, ReserveAt: n.core.ReserveAt})
 }
 
 // refusal converts a shard's error into the error reply for the client.

@@ -186,7 +186,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 		return n.Leadership.IsSuccessor(group, string(id)) && !n.Health.DiskFull(slots.NodeOf(string(id)))
 	}
 	// A standalone node needs these too, because its replica stays open when it becomes clustered.
-	o.OnDiverged, o.SnapshotTurn, o.FitsAt = n.Repair.HandleDivergence, n.Repair.SnapshotTurn, n.core.FitsAt
+	o.OnDiverged, o.SnapshotTurn, o.ReserveAt = n.Repair.HandleDivergence, n.Repair.SnapshotTurn, n.core.ReserveAt
 	if n.core.Options.Group != nil {
 		n.core.Options.Group(&o)
 	}

@@ -17,7 +17,7 @@ import (
 func (n *Node) offerServices() {
 	n.core.Mux.HandleInline(core.SvcStatus, n.serveStatus)
 	n.core.Mux.Handle(core.SvcHello, n.serveHello)
-	n.core.Mux.Handle(core.SvcFits, n.core.ServeFits)
+	n.core.Mux.Handle(core.SvcReserve, n.core.ServeReserve)
 	n.Settings.RegisterServices()
 	n.Bootstrap.RegisterServices()
 	n.core.RegisterServices()
@@ -120,7 +120,7 @@ var _ = map[byte]struct{}{
 	core.SvcPauseWrites: {}, core.SvcSnapshotting: {}, forward.SvcHeldUnit: {},
 	forward.SvcHold: {}, forward.SvcLetGo: {}, forward.SvcShard: {},
 	forward.SvcShardChanged: {}, core.SvcCaughtUp: {}, core.SvcAdvance: {}, core.SvcLags: {},
-	core.SvcHalted: {}, core.SvcFits: {},
+	core.SvcHalted: {}, core.SvcReserve: {},
 	// Package forward.
 	41: {}, 42: {}, 43: {}, 44: {},
 	// Package delivery.

@@ -31,7 +31,7 @@ func newLending(n *Node) *lending.Coordinator {
 	o.Machine.Micros = func() int64 { return time.Now().UnixMicro() }
 	n.deliverMessages(0, &o)
 	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.core.Log.Named("lending"),
-		RetriesEnded: func() bool { return n.Forwarder.RetriesEnded() }, FitsAt: n.core.FitsAt})
+		RetriesEnded: func() bool { return n.Forwarder.RetriesEnded() }, ReserveAt: n.core.ReserveAt})
 }
 
 // Mux implements lending.Node.

@@ -90,9 +90,9 @@ type GroupOptions struct {
 	// SharedMemory, if set, makes commands wait while the node evicts keys.
 	SharedMemory SharedMemory
 
-	// FitsAt, if set, reports whether other nodes can allocate the bytes for a large write. It may
-	// block for a few seconds, and calls bytes for each attempt.
-	FitsAt func(nodes []string, bytes func() int64) bool
+	// ReserveAt reserves memory for a large command on other nodes, until release is called. If shard
+	// is not zero, only the nodes that apply its log count. It may block, and may be nil.
+	ReserveAt func(nodes []string, shard uint32, bytes int64) (release func(), ok bool)
 
 	// SnapshotTurn, if set, is called before a large snapshot, and end after it. Unless force is set,
 	// it may postpone the snapshot by returning false. It may block for a few seconds.

@@ -12,7 +12,7 @@ import (
 
 // This file keeps large commands from exhausting the process's memory limit, which is independent
 // of maxmemory. The primary estimates their needs and reserves that much (package headroom) before
-// it logs them. It also asks the followers whether they have that much (GroupOptions.FitsAt).
+// it logs them. It reserves as much at the followers (GroupOptions.ReserveAt).
 //
 // Other limits are logged at the start of an entry (build_entry.go), so that all replicas refuse
 // the same commands. One is the entry's allowance, the memory that its commands may allocate.
@@ -35,7 +35,7 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 		own, shared := s.needs(&u.Ops[i])
 		switch {
 		case own+shared < headroom.Asking: // Too small to need a reservation.
-		case !headroom.Take(own):
+		case !takeFor(&u.Ops[i], own):
 			u.Unaffordable(i)
 		case shared > largest && !s.promised.change(largest, shared):
 			headroom.Give(own)
@@ -52,24 +52,30 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 			s.promised.change(largest, 0)
 		}
 	}
-	if !u.Writes() || s.fitsAtReplicas == nil {
+	if !u.Writes() || s.reserveAtReplicas == nil {
 		return give
 	}
-	proposedBytes.Add(promised)
-	if !s.fitsAtReplicas(func() int64 { return proposedBytes.Load() + largest }) {
+	giveAtReplicas, ok := s.reserveAtReplicas(promised + largest)
+	if !ok {
 		for _, i := range large {
 			u.Unaffordable(i)
 		}
+		give()
+		return func() {}
 	}
 	return func() {
-		proposedBytes.Add(-promised)
 		give()
+		giveAtReplicas()
 	}
 }
 
-// proposedBytes is what the waiting writes of all shards of the process need together. Followers
-// need it too.
-var proposedBytes atomic.Int64
+// takeFor reserves bytes for an operation. A full node must still be able to delete many keys.
+func takeFor(op *fsm.Op, bytes int64) bool {
+	if op.Growth() == 0 {
+		return headroom.TakeReserve(bytes)
+	}
+	return headroom.Take(bytes)
+}
 
 // needs returns how many bytes an operation needs while it waits, and how many only when it runs.
 // The former (own) add up over all waiting operations. Of the latter (shared), the shard reserves

@@ -67,8 +67,8 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 		log: g.log, observer: o.Observer, reload: g.Reload, resetStats: g.ResetStats,
 		want: wakeChannel(), look: wakeChannel(), replaying: g.Startup.Replaying,
 	}
-	if o.FitsAt != nil {
-		state.fitsAtReplicas = func(bytes func() int64) bool { return o.FitsAt(g.memberNodes(), bytes) }
+	if o.ReserveAt != nil {
+		state.reserveAtReplicas = func(bytes int64) (func(), bool) { return o.ReserveAt(g.memberNodes(), g.ID(), bytes) }
 	}
 	if o.SnapshotTurn != nil {
 		g.Snapshots.turn = func(force bool) (func(), bool) { return o.SnapshotTurn(g, force) }

@@ -29,7 +29,7 @@ type shardState struct {
 	gate           *gate              // delays commands, as while slots are handed over
 	clients        foreground         // the client load, by which background work is paced
 
-	fitsAtReplicas func(bytes func() int64) bool // See GroupOptions.FitsAt. It may be nil.
+	reserveAtReplicas func(bytes int64) (release func(), ok bool) // See GroupOptions.ReserveAt. It may be nil.
 
 	mu      sync.RWMutex // the shard's lock; guards machine and unusable
 	machine *fsm.Machine

@@ -123,9 +123,13 @@ func (in *input) grow(limit, totalLimit int64) error {
 	if want := in.frame.wants(); want > size && want <= int64(min(2*in.proven, scratch.MaxPooled)) {
 		size, in.proven = want, 0
 	}
-	size = min(size, limit+1)                   // one more, to notice when it is reached
-	rested := in.buf != nil && cap(in.buf) == 0 // it gets back what it has given up when it was idle
+	size = min(size, limit+1)                          // one more, to notice when it is reached
+	rested := in.buf != nil && cap(in.buf) == 0        // it gets back what it has given up when it was idle
+	skippable := size > usualInput && in.frame.pos > 0 // A single line is not, but is limited to maxLine.
 	if totalLimit > 0 && !rested && in.total.Load()+size-int64(cap(in.buf)) > totalLimit {
+		if skippable {
+			return errInputMemory
+		}
 		return errTotalInput
 	}
 	if size > int64(largeData()) && size > in.large && in.share.Budget != nil {
@@ -137,8 +141,7 @@ func (in *input) grow(limit, totalLimit int64) error {
 		in.large = all
 		in.largeSeen.Store(true)
 	}
-	// A single line cannot be skipped, and is limited to maxLine.
-	if size > usualInput && in.frame.pos > 0 && !headroom.FitsRequest(int64(len(in.buf)), size, min(in.frame.wants(), limit)) {
+	if skippable && !headroom.FitsRequest(int64(len(in.buf)), size, min(in.frame.wants(), limit), in.total.Load()) {
 		return errInputMemory
 	}
 	more := size - int64(cap(in.buf))

@@ -12,15 +12,18 @@ func TransactionLimit() int64 {
 }
 
 // FitsRequest reports whether the buffer for an arriving command may grow from held to size bytes.
-// The command has at least known bytes. A large one must leave room for its copies, and stay out
-// of the reserve, because other nodes may be sending commands of the same size.
-func FitsRequest(held, size, known int64) bool {
+// The command has at least known bytes, and the buffers of all clients take all bytes. A large command
+// must leave room for its copies. Only a few small ones may use the reserve, because other nodes may
+// be sending as much.
+func FitsRequest(held, size, known, all int64) bool {
 	const copies = 3
-	r := process
-	if max(size, known) <= r.reserve()/16 {
-		return FitsInput(size)
+	switch r := process; {
+	case max(size, known) > r.reserve()/16:
+		return r.fits(size, max(copies*known-size-held, 0), r.reserve())
+	case all > r.reserve()/4:
+		return !r.low(size)
 	}
-	return r.fits(size, max(copies*known-size-held, 0), r.reserve())
+	return FitsInput(size)
 }
 
 // FitsInput reports whether a buffer of n bytes for a client's input fits. Unlike Fits, it uses

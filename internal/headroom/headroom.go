@@ -123,11 +123,6 @@ func Take(n int64) bool { return process.take(n, process.reserve()) }
 // allocations, such as deleting many keys.
 func TakeReserve(n int64) bool { return process.take(n, process.reserve()/2) }
 
-// FitsInReserve reports whether TakeReserve would succeed.
-func FitsInReserve(n int64) bool {
-	return process.fits(n, process.promised.Load(), process.reserve()/2)
-}
-
 // Negligible reports whether the reserve of a process with the same limit covers n bytes, even if
 // several other processes send it that many at once.
 func Negligible(n int64) bool { return n < max(Asking, process.reserve()/8) }

@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/dispatch"
-	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
@@ -83,8 +83,9 @@ type Options struct {
 	Swap func(a, b int) error
 	// Removed reports whether this node was removed, and so learns of no new primary. It may be nil.
 	Removed func() bool
-	// FitsAt reports whether other nodes can allocate the bytes. It may be nil.
-	FitsAt func(nodes []string, bytes func() int64) bool
+	// ReserveAt reserves memory for a large command on other nodes, until release is called. If shard
+	// is not zero, only the nodes that apply its log count. It may block, and may be nil.
+	ReserveAt func(nodes []string, shard uint32, bytes int64) (release func(), ok bool)
 }
 
 // A Forwarder makes several nodes appear as one server. It tracks the commands that this node
@@ -102,11 +103,12 @@ type Forwarder struct {
 
 	changeover changeover
 
-	next         atomic.Uint64 // The last number assigned to a watch or a forwarded batch.
-	lowest       uint64        // Its initial value.
-	inFlight     chan struct{} // Semaphore for forwarded batches; see maxForwarded.
-	renewals     chan struct{} // Semaphore; see maxRenewals.
-	reads        chan struct{} // Semaphore; see extraReads.
+	next         atomic.Uint64  // The last number assigned to a watch or a forwarded batch.
+	lowest       uint64         // Its initial value.
+	inFlight     chan struct{}  // Semaphore for forwarded batches; see maxForwarded.
+	renewals     chan struct{}  // Semaphore; see maxRenewals.
+	reads        chan struct{}  // Semaphore; see extraReads.
+	writeBytes   *budget.Budget // See forwardedBytes.
 	replies      replyBudgets
 	unresponsive unresponsiveNodes
 	subscribed   bool // keepSubscribed is running. Guarded by mu.
@@ -124,6 +126,8 @@ type Forwarder struct {
 func New(n Node, o Options) *Forwarder {
 	fw := &Forwarder{n: n, opt: o, inFlight: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: replyLimit}}
 	fw.renewals, fw.reads = make(chan struct{}, maxRenewals), make(chan struct{}, extraReads)
+	fw.writeBytes = budget.Following(forwardedBytes)
+	fw.writeBytes.Overtaking = true
 	fw.lowest = rand.Uint64() >> 2 // Primaries and logs may still have the numbers of an earlier process.
 	fw.next.Store(fw.lowest)
 	fw.first = newGroup(fw, First)
@@ -491,19 +495,16 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	}
 	leave, waited := f.enter(u)
 	defer func() { leave() }()
-	if waited { // The client may have left, or the primary may have been lost.
-		if u.Abandoned != nil && u.Abandoned() {
-			return store.ErrAbandoned
-		}
-		if now := f.Leader(); now == nil || now.ID != to.ID {
-			return store.ErrNotLeader
+	if waited {
+		if err := f.obsolete(to, u); err != nil {
+			return err
 		}
 	}
-	reserved, fits := f.reserveCopies(to, u)
-	if !fits {
-		return store.ErrNoMemory
+	release, err := f.reserveCopies(to, u)
+	if err != nil {
+		return err
 	}
-	defer headroom.Give(reserved)
+	defer release()
 	number, subscription := f.fw.next.Add(1), f.invalidations.numberFor(to.ID)
 	req := make([]byte, 16, 128) // For the ticket's term and the lock on all keys.
 	binary.BigEndian.PutUint64(req[8:], u.Held)

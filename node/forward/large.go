@@ -33,29 +33,71 @@ const maxRenewals = 64
 // reads. If those writers filled the limit, its reads would wait for them, and they for its end.
 const extraReads = 16
 
-// reserveCopies reserves the memory for encoding a large batch, and checks that the primary can
-// receive and decode it. If both fit, the caller must release the bytes.
-func (f *Group) reserveCopies(to *slots.Node, u *fsm.Unit) (bytes int64, fits bool) {
+// forwardedBytes limits the total size of the large writes that this node has in flight. Each may
+// be too small for a reservation, but is copied several times on every node.
+func forwardedBytes() int64 { return headroom.Capacity() / 32 }
+
+// reserveCopies waits for a large batch's turn, reserves the memory for its encoding, and checks that
+// the primary can decode it. After success, the caller must call release.
+func (f *Group) reserveCopies(to *slots.Node, u *fsm.Unit) (release func(), err error) {
+	const smallBatch = 16 << 10
 	size := int64(u.ForwardSize())
-	if size < headroom.Asking/16 || u.Held != 0 { // Other parts of a held transaction may have run.
-		return 0, true
+	if size < smallBatch || u.Held != 0 { // Other parts of a held transaction may have run.
+		return func() {}, nil
 	}
-	if bytes = size; f.id != First {
-		bytes += size // See address.
+	turn, queued := budget.Share{Budget: f.fw.writeBytes}, int64(0)
+	if u.Writes() && u.Borrowed() == nil { // The writes in flight may be waiting for the others.
+		if queued = size; !turn.Await(size, func() bool { err = f.obsolete(to, u); return err != nil }) {
+			return nil, err
+		}
 	}
-	if bytes < headroom.Asking {
-		bytes = 0
-	} else if !headroom.Take(bytes) {
-		return 0, false
+	copied := size
+	if f.id != First {
+		copied += size // See address.
+	}
+	if copied < headroom.Asking {
+		copied = 0
+	} else if !headroom.Take(copied) {
+		turn.Give(queued)
+		return nil, store.ErrNoMemory
+	}
+	release = func() {
+		headroom.Give(copied)
+		turn.Give(queued)
+	}
+	if !f.primaryCanDecode(to, u, size) {
+		release()
+		return nil, store.ErrNoMemory
+	}
+	return release, nil
+}
+
+// primaryCanDecode reports whether the primary has the memory for a batch of that encoded size. It
+// leaves nothing reserved there, because the primary then makes its own reservation.
+func (f *Group) primaryCanDecode(to *slots.Node, u *fsm.Unit, size int64) bool {
+	if f.fw.opt.ReserveAt == nil {
+		return true
 	}
 	for i := range u.Ops {
 		size += u.Ops[i].StoredBytes() // This bounds the decoded arguments.
 	}
-	if ask := f.fw.opt.FitsAt; ask != nil && !ask([]string{to.ID}, func() int64 { return size }) {
-		headroom.Give(bytes)
-		return 0, false
+	release, ok := f.fw.opt.ReserveAt([]string{to.ID}, f.id, size)
+	if ok {
+		release()
 	}
-	return bytes, true
+	return ok
+}
+
+// obsolete returns an error if a batch that has waited should no longer be sent to the node, because
+// its client has left or the primary has changed.
+func (f *Group) obsolete(to *slots.Node, u *fsm.Unit) error {
+	if u.Abandoned != nil && u.Abandoned() {
+		return store.ErrAbandoned
+	}
+	if now := f.Leader(); now == nil || now.ID != to.ID {
+		return store.ErrNotLeader
+	}
+	return nil
 }
 
 // keepRest leaves only the first piece of long replies in an answer. They count against the node's

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
 )
 
@@ -42,32 +43,59 @@ func (c keyCost) atMost(op *fsm.Op) int64 {
 	return bytes
 }
 
-// reserveRouting reserves the memory for finding the distinct keys of an operation. The caller must
-// give the bytes back to the meter. If they do not fit, it writes an error reply.
-func reserveRouting(u *fsm.Unit) (reserved int64, ok bool) {
-	var bytes int64
-	if op := &u.Ops[0]; routingCost.atMost(op) >= headroom.Asking {
-		op.Uses(func(_ int, key []byte, _ fsm.Use) {
-			bytes += routingCost.bytes + routingCost.nameCopies*int64(len(key))
-		})
+// keyMemoryLimit limits what concurrent operations reserve for their keys. Further ones wait, because
+// they would otherwise be refused although each fits.
+func keyMemoryLimit() int64 { return headroom.Capacity() / 8 }
+
+// admitKeys waits for the turn of an operation with many keys, and reserves the memory for finding
+// the distinct ones. If that does not fit, it writes an error reply. Otherwise, the caller must call
+// release.
+func (l *Coordinator) admitKeys(u *fsm.Unit) (release func(), ok bool) {
+	op, step := &u.Ops[0], lockingCost
+	if step.atMost(op) < headroom.Asking/4 {
+		return func() {}, true
 	}
-	return reserve(u, bytes)
+	if op.Movable() {
+		step = readingCost
+	}
+	var uses, names int64
+	op.Uses(func(_ int, key []byte, _ fsm.Use) { uses, names = uses+1, names+int64(len(key)) })
+	routing := routingCost.bytes*uses + routingCost.nameCopies*names
+	turn, queued := budget.Share{Budget: l.keyMemory}, routing+step.bytes*uses+step.nameCopies*names
+	if u.Held != 0 || queued == 0 || !turn.Await(queued, l.stopping) { // All others wait for a held operation.
+		queued = 0
+	}
+	reserved, ok := reserve(u, routing)
+	release = func() {
+		headroom.Give(reserved)
+		turn.Give(queued)
+	}
+	if !ok {
+		release()
+	}
+	return release, ok
 }
 
-// reserveKeys is like reserveRouting for a later step, in which the other nodes take part. They
-// need up to as much memory for it, so it asks them too.
-func (l *Coordinator) reserveKeys(u *fsm.Unit, c keyCost) (reserved int64, ok bool) {
+// reserveKeys is like admitKeys for a later step, in which the other nodes take part. They need up
+// to as much memory for it.
+func (l *Coordinator) reserveKeys(u *fsm.Unit, c keyCost) (release func(), ok bool) {
 	op := &u.Ops[0]
 	if c.atMost(op) < headroom.Asking {
-		return 0, true
+		return func() {}, true
 	}
-	reserved, ok = reserve(u, c.of(op.NeededKeys(fsm.MostDatabases)))
-	if !ok || l.opt.FitsAt == nil || l.opt.FitsAt(slices.Collect(maps.Keys(l.n.Map().Nodes)), func() int64 { return reserved }) {
-		return reserved, ok
+	reserved, ok := reserve(u, c.of(op.NeededKeys(fsm.MostDatabases)))
+	if !ok || l.opt.ReserveAt == nil {
+		return func() { headroom.Give(reserved) }, ok
 	}
-	headroom.Give(reserved)
-	replyNoMemory(u)
-	return 0, false
+	giveAtOthers, ok := l.opt.ReserveAt(slices.Collect(maps.Keys(l.n.Map().Nodes)), 0, reserved)
+	if !ok {
+		headroom.Give(reserved)
+		replyNoMemory(u)
+	}
+	return func() {
+		headroom.Give(reserved)
+		giveAtOthers()
+	}, ok
 }
 
 func reserve(u *fsm.Unit, bytes int64) (reserved int64, ok bool) {

@@ -93,8 +93,9 @@ type Options struct {
 	Machine      fsm.Options // the shards' options, for the scratch state machines that run reads
 	Logger       hclog.Logger
 	RetriesEnded func() bool // reports whether failed attempts must not be retried; it may be nil
-	// FitsAt reports whether other nodes can allocate the bytes. It may be nil.
-	FitsAt func(nodes []string, bytes func() int64) bool
+	// ReserveAt reserves memory for a large command on other nodes, until release is called. If shard
+	// is not zero, only the nodes that apply its log count. It may block, and may be nil.
+	ReserveAt func(nodes []string, shard uint32, bytes int64) (release func(), ok bool)
 }
 
 // Coordinator drives the cross-shard transactions of this node's clients. It also completes the
@@ -127,6 +128,8 @@ type Coordinator struct {
 	// budget, two nodes could wait for each other.
 	ownReads, servedReads *budget.Budget
 
+	keyMemory *budget.Budget // See keyMemoryLimit.
+
 	mu           sync.Mutex              // guards the fields below; no other lock is taken under it, except later.mu
 	number       uint64                  // last number given to a remote look
 	ours         map[string]struct{}     // IDs of the transactions that this node is driving
@@ -153,7 +156,7 @@ func New(n Node, o Options) *Coordinator {
 		// Other nodes may still hold the numbers of an earlier process.
 		number:  rand.Uint64() >> 2,
 		running: make(chan struct{}, maxRunningBatches), backlogged: make(chan struct{}, 1),
-		ownReads: budget.Following(limit), servedReads: budget.Following(limit),
+		ownReads: budget.Following(limit), servedReads: budget.Following(limit), keyMemory: budget.Following(keyMemoryLimit),
 		ours: map[string]struct{}{}, pendingLocks: map[lockID]*pendingLock{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
 }
 
@@ -164,11 +167,11 @@ func (l *Coordinator) Do(u *fsm.Unit) error {
 	if at := rules.OrFirst(l.n.Map().Level); !at.Has(rules.LendsKeys) {
 		return &rules.NeededError{What: "a command with keys in several groups", Level: rules.LendsKeys, Now: at}
 	}
-	reserved, ok := reserveRouting(u)
+	release, ok := l.admitKeys(u)
 	if !ok {
 		return nil
 	}
-	defer headroom.Give(reserved)
+	defer release()
 	s := &operation{Unit: u}
 	if u.Waiter != nil {
 		return l.block(s)

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/budget"
-	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/slots"
@@ -252,11 +251,11 @@ func valuesOf(looks []*look) []fsm.HeldKey {
 // read runs a read-only operation optimistically. It returns false if the caller must use transact
 // instead.
 func (l *Coordinator) read(s *operation) (done bool, err error) {
-	reserved, ok := l.reserveKeys(s.Unit, readingCost)
+	release, ok := l.reserveKeys(s.Unit, readingCost)
 	if !ok {
 		return true, nil
 	}
-	defer headroom.Give(reserved)
+	defer release()
 	failed := 0
 	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
 		parts, err := l.partsOf(s)

@@ -40,11 +40,11 @@ const maxValues = 1 << 30
 
 // transact runs an operation under key locks, and retries after transient errors.
 func (l *Coordinator) transact(s *operation) error {
-	reserved, ok := l.reserveKeys(s.Unit, lockingCost)
+	release, ok := l.reserveKeys(s.Unit, lockingCost)
 	if !ok {
 		return nil
 	}
-	defer headroom.Give(reserved)
+	defer release()
 	counted, turn := false, backlogTurn{l: l}
 	defer turn.end()
 	err := l.retryUntil(s.Budget, func() (time.Duration, error) {

@@ -68,6 +68,8 @@ type Core struct {
 	removedKey  atomic.Pointer[string]        // The MembershipKey that was removed, or nil.
 	superseded  atomic.Pointer[Supersession]  // See SupersededBy.
 	joinFailure atomic.Pointer[string]        // See JoinFailure.
+
+	reservations sync.Map // A *remoteReservation for each memoryRequest.ID.
 }
 
 // NewCore returns a Core. Call LoadIdentity and then Initialize before using it.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,60 +14,81 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// This file asks other nodes whether they have the memory for a large command, before it is sent to
-// them. A node cannot refuse a message or a log entry once it arrives, and its free memory can
-// differ much from the sender's: it may be writing a snapshot, or serving a large command itself.
+// This file reserves memory on other nodes for a large command, before it is sent to them. A node
+// cannot refuse a message or a log entry once it arrives, and its free memory can differ much from
+// the sender's: it may be writing a snapshot, or receiving large commands from other nodes.
 //
-// The other node reserves nothing. The sender reserves its own memory first, so of two nodes that
-// ask each other, at least one sees the other's reservation. Remote reservations would also cover a
-// third node exactly, but would need to be released, and to expire if that fails.
+// The sender could instead use only a third of its own free memory if there are three primaries.
+// That needs no messages, but refuses commands that fit, and assumes that all nodes are equal.
 //
 // A silent node counts as having the memory, so that a failed node blocks no writes. One that is
 // alive but slow to answer does not, because it is probably collecting garbage to make room.
 
 const (
-	// memoryCallTimeout limits one question.
+	// memoryCallTimeout limits one request.
 	memoryCallTimeout = time.Second
-	// memoryPatience is the least time for which a sender repeats its question, because memory is
+	// memoryPatience is the least time for which a sender repeats its request, because memory is
 	// often freed soon.
 	memoryPatience = 2 * time.Second
+	// reservationLife ends a reservation whose release was lost.
+	reservationLife = 10 * time.Second
 )
 
-// FitsAt reports whether each of the nodes, other than this one, can allocate the bytes. It calls
-// bytes for each attempt, and may block for a few seconds. It asks nobody about small amounts.
-func (c *Core) FitsAt(nodes []string, bytes func() int64) bool {
+// memoryRequest is the request of SvcReserve.
+type memoryRequest struct {
+	ID    uint64 `json:"id"`
+	Shard uint32 `json:"shard,omitempty"` // If set, only a node that applies its log needs memory.
+	Bytes uint64 `json:"bytes,omitempty"` // Zero releases the reservation.
+}
+
+// ReserveAt reserves bytes on each of the nodes other than this one, unless the bytes are few. If
+// shard is not zero, that concerns only the nodes that apply its log. After success, the caller must
+// call release. Both may block for a few seconds.
+func (c *Core) ReserveAt(nodes []string, shard uint32, bytes int64) (release func(), ok bool) {
+	if headroom.Negligible(bytes) {
+		return func() {}, true
+	}
+	req := memoryRequest{ID: rand.Uint64(), Shard: shard, Bytes: uint64(bytes)}
+	var others []*slots.Node
+	for _, id := range nodes {
+		if to := c.Map().Nodes[id]; to != nil && id != c.ID() && c.Mux.Up(id) {
+			others = append(others, to)
+		}
+	}
+	alive := nodesWhere(others, c.isAlive)
+	release = func() {
+		nodesWhere(alive, func(to *slots.Node) bool { return c.lacksMemory(to, memoryRequest{ID: req.ID}) })
+	}
 	// Of two nodes that wait for each other's memory, one should give up first.
 	deadline := time.Now().Add(memoryPatience + rand.N(memoryPatience/2))
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, memoryPatience/8) {
-		n := bytes()
-		if headroom.Negligible(n) {
-			return true
-		}
-		if nodes = c.lackingMemory(nodes, n); len(nodes) == 0 {
-			return true
+	for lacking, pause := alive, 10*time.Millisecond; ; pause = min(2*pause, memoryPatience/8) {
+		lacking = nodesWhere(lacking, func(to *slots.Node) bool { return c.lacksMemory(to, req) && c.isAlive(to) })
+		if len(lacking) == 0 {
+			return release, true
 		}
 		if time.Now().After(deadline) || !c.Sleep(context.Background(), pause) {
-			c.Log.Warn("refused a large command, because other nodes lack the memory for it", "bytes", n, "nodes", nodes)
-			return false
+			c.Log.Warn("refused a large command, because another node lacks the memory for it", "bytes", bytes, "node", lacking[0].ID)
+			release()
+			return nil, false
 		}
 	}
 }
 
-// lackingMemory returns the nodes that are alive, and do not confirm that the bytes fit.
-func (c *Core) lackingMemory(nodes []string, bytes int64) []string {
-	lacking := make([]string, len(nodes))
+// nodesWhere tests the nodes concurrently, and returns those that pass.
+func nodesWhere(nodes []*slots.Node, test func(*slots.Node) bool) (passed []*slots.Node) {
+	var mu sync.Mutex
 	var calls sync.WaitGroup
-	for i, id := range nodes {
-		if to := c.Map().Nodes[id]; to != nil && id != c.ID() && c.Mux.Up(id) {
-			calls.Go(func() {
-				if c.isAlive(to) && c.lacksMemory(to, bytes) {
-					lacking[i] = id
-				}
-			})
-		}
+	for _, to := range nodes {
+		calls.Go(func() {
+			if test(to) {
+				mu.Lock()
+				defer mu.Unlock()
+				passed = append(passed, to)
+			}
+		})
 	}
 	calls.Wait()
-	return slices.DeleteFunc(lacking, func(id string) bool { return id == "" })
+	return passed
 }
 
 // isAlive sends a request that a node answers without waiting for anything.
@@ -79,31 +99,62 @@ func (c *Core) isAlive(to *slots.Node) bool {
 	return err == nil
 }
 
-func (c *Core) lacksMemory(to *slots.Node, bytes int64) bool {
+// lacksMemory sends a request, and reports whether the node has declined it or is too slow.
+func (c *Core) lacksMemory(to *slots.Node, req memoryRequest) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), memoryCallTimeout)
 	defer cancel()
-	var fits bool
-	if err := c.Call(ctx, to.ID, to.PeerAddr(), SvcFits, bytes, &fits); err != nil {
-		return ctx.Err() != nil || errors.Is(err, peer.ErrTimeout) // Earlier releases refuse the question.
+	var granted bool
+	if err := c.Call(ctx, to.ID, to.PeerAddr(), SvcReserve, req, &granted); err != nil {
+		return ctx.Err() != nil || errors.Is(err, peer.ErrTimeout) // Earlier releases lack the service.
 	}
-	return !fits
+	return !granted
 }
 
-// ServeFits implements SvcFits.
-func (c *Core) ServeFits(ctx context.Context, _ string, req []byte) ([]byte, error) {
-	var bytes uint64
-	if err := json.Unmarshal(req, &bytes); err != nil {
+// A remoteReservation is memory that this node keeps for another node's command.
+type remoteReservation struct {
+	bytes  int64
+	expiry *time.Timer
+}
+
+// ServeReserve implements SvcReserve.
+func (c *Core) ServeReserve(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	var req memoryRequest
+	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, err
 	}
 	const beyondAnyMachine = 1 << 50 // The meter's sums must not overflow.
-	n := int64(min(bytes, beyondAnyMachine))
-	if len(c.Groups()) == 0 { // A witness applies nothing.
-		return json.Marshal(true)
+	bytes, groups := int64(min(req.Bytes, beyondAnyMachine)), c.Groups()
+	switch held, found := c.reservations.Load(req.ID); {
+	case found && bytes == 0:
+		c.catchUpIfShort(ctx, held.(*remoteReservation).bytes) // The command may not have run here yet.
+		c.endReservation(req.ID)
+	case found, bytes == 0, len(groups) == 0, req.Shard != 0 && groups[req.Shard] == nil:
+	default:
+		c.catchUpIfShort(ctx, bytes) // Entries that the sender has applied may still take or free memory.
+		if ctx.Err() != nil || !headroom.TakeReserve(bytes) {
+			return json.Marshal(false)
+		}
+		r := &remoteReservation{bytes, time.AfterFunc(reservationLife, func() { c.endReservation(req.ID) })}
+		if _, repeated := c.reservations.LoadOrStore(req.ID, r); repeated {
+			headroom.Give(bytes)
+		}
 	}
-	if headroom.Left() < 2*n { // Entries that the sender has applied may still take or free memory.
+	return json.Marshal(true)
+}
+
+func (c *Core) endReservation(id uint64) {
+	if held, found := c.reservations.LoadAndDelete(id); found {
+		r := held.(*remoteReservation)
+		r.expiry.Stop()
+		headroom.Give(r.bytes)
+	}
+}
+
+// catchUpIfShort briefly waits for the node to apply its logs, unless much more than the bytes is free.
+func (c *Core) catchUpIfShort(ctx context.Context, bytes int64) {
+	if headroom.Left()-headroom.Promised() < 4*bytes {
 		ctx, cancel := context.WithTimeout(ctx, memoryCallTimeout/2)
 		defer cancel()
 		store.AwaitAllApplied(ctx, c.Stop)
 	}
-	return json.Marshal(headroom.FitsInReserve(n))
 }

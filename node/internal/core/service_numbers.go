@@ -30,8 +30,8 @@ const (
 	// SvcHeard asks who leads a group: group (4 bytes) -> term (8 bytes) and node ID, or nothing if
 	// the node has no contact with a leader.
 	SvcHeard byte = 188
-	// SvcFits asks whether a node can allocate a number of bytes: JSON number -> boolean.
-	SvcFits byte = 197
+	// SvcReserve reserves memory for a large command, or releases it: memoryRequest -> boolean.
+	SvcReserve byte = 197
 	// SvcClock reads the clock: nothing -> Unix nanoseconds (8 bytes). Older releases reject it, so
 	// their clocks are ignored.
 	SvcClock byte = 206

@@ -306,6 +306,7 @@ type Halted struct {
 	deathwatch.Halt
 	Entry    []byte // The text of the entry. It must not be modified.
 	Needs    int64  // If not zero, another replica has applied the entry, and its data takes that many bytes.
+	Applied  bool   // This replica had applied the entry before it halted.
 	Promised bool   // It waits for the outcome of another node's call of Skip.
 }
 
@@ -316,7 +317,7 @@ func (h *Halts) List() (all []Halted) {
 	for _, group := range slices.Sorted(maps.Keys(h.waiting)) {
 		one := Halted{Shard: group, Promised: h.promised(group)}
 		if w, halt, err := h.halted(group); err == nil {
-			one.Halt, one.Entry, one.Needs = halt, w.entry.Data, w.needs.Load()
+			one.Halt, one.Entry, one.Needs, one.Applied = halt, w.entry.Data, w.needs.Load(), w.applied >= halt.Index
 		} else if !one.Promised {
 			continue
 		}

@@ -87,7 +87,7 @@ func (h *Halts) beginDeciding(group uint32, index uint64, operation int) (w *wai
 }
 
 var errApplied = errors.New("a replica has applied the entry, so clients may have seen its effect; " +
-	"if no replica can apply it again, give one node more memory")
+	"if no replica can apply it again, give one node more memory or send HALTED RETRY")
 
 func (h *Halts) collectPromises(ctx context.Context, group uint32, index uint64, w *waiting) error {
 	known, err := h.repair.LoadPoison(group)
