@@ -67,6 +67,7 @@ func (l *Participant) lookWith(w *fsm.Watch, keys []fsm.NeededKey, answer func(m
 		}
 		defer headroom.Give(size)
 	}
+	headroom.Collect(0) // Concurrent reads drop the copies that exceed their budget.
 	if !answer(l.state.machine, now) {
 		return nil, false, nil
 	}

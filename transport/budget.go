@@ -15,7 +15,8 @@ import (
 // that closes the client that exceeds it would hit ordinary clients. Large requests therefore have
 // one common budget, and large replies another. A session reserves a part of a budget, called its
 // share. If it needs more than is left, it waits, with the rest of its request in the socket or its
-// reads not yet run. Small requests and replies bypass the budgets.
+// reads not yet run. Small requests and replies bypass the budgets. If the buffers of small requests
+// together exceed the budget, those above a few KiB need a share too.
 //
 // No session waits forever. The oldest share may always grow, which guarantees progress, and
 // clients that hold a share without transferring data are closed while others wait.

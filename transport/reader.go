@@ -80,7 +80,7 @@ func scaled(size int) int {
 // before are no longer valid.
 func (in *input) fill(conn net.Conn, wait bool, limit, totalLimit int64) (n int, err error) {
 	in.compact()
-	if len(in.buf) == cap(in.buf) || in.full && !in.small && cap(in.buf) < scaled(usualInput) {
+	if len(in.buf) == cap(in.buf) || in.full && !in.small && cap(in.buf) < scaled(usualInput) && !in.crowded() {
 		if int64(len(in.buf)) >= limit {
 			return 0, errInputLimit
 		}
@@ -132,7 +132,7 @@ func (in *input) grow(limit, totalLimit int64) error {
 		}
 		return errTotalInput
 	}
-	if size > int64(largeData()) && size > in.large && in.share.Budget != nil {
+	if size > in.large && in.needsShare(size) {
 		// For the whole argument, as far as it is known: of many that have half of it nobody could go on.
 		all := max(size, min(in.frame.wants(), limit+1))
 		if !in.share.take(all-in.large, !in.hurry) {
@@ -150,9 +150,26 @@ func (in *input) grow(limit, totalLimit int64) error {
 	return nil
 }
 
+// needsShare reports whether a buffer of that size must wait for its turn (budget.go).
+func (in *input) needsShare(size int64) bool {
+	if size > int64(largeData()) {
+		return in.share.Budget != nil
+	}
+	return size > 2*smallInput && !in.small && (in.large > 0 || in.crowded())
+}
+
+// crowded reports whether the buffers without a share together exceed the budget for large requests.
+func (in *input) crowded() bool {
+	if in.share.Budget == nil {
+		return false
+	}
+	total, limit := in.total.Load(), in.share.Budget.Effective()
+	return limit > 0 && total > limit && total-in.share.Budget.Used() > limit
+}
+
 // resize moves what has arrived into a new buffer.
 func (in *input) resize(size int) {
-	if in.large > 0 && size <= largeData() {
+	if in.large > 0 && size <= min(largeData(), cap(in.buf)) {
 		in.giveBack()
 	}
 	in.total.Add(int64(size - cap(in.buf)))
@@ -168,7 +185,7 @@ func (in *input) resize(size int) {
 	scratch.Put(old)
 }
 
-// compact drops what was consumed and gives a large empty buffer back.
+// compact drops what was consumed, and gives an empty buffer back if it is large or has a share.
 func (in *input) compact() {
 	if in.start > 0 {
 		in.buf = in.buf[:copy(in.buf, in.buf[in.start:])]
@@ -178,9 +195,15 @@ func (in *input) compact() {
 		in.args = nil
 	}
 	in.args = in.args[:0]
-	if cap(in.buf) > scaled(keepInput) && len(in.buf) <= scaled(smallInput) && in.frame.wants() <= int64(scaled(smallInput)) {
+	kept := scaled(usualInput)
+	if cap(in.buf) <= scaled(keepInput) {
+		if kept = scaled(smallInput); in.large == 0 || cap(in.buf) <= kept {
+			return
+		}
+	}
+	if len(in.buf) <= scaled(smallInput) && in.frame.wants() <= int64(scaled(smallInput)) {
 		in.proven = min(cap(in.buf), scratch.MaxPooled)
-		in.resize(scaled(usualInput))
+		in.resize(kept)
 	}
 }
 

@@ -46,6 +46,7 @@ type Keeper struct {
 	absent     atomic.Bool     // because a replica or memory was missing
 	stop       atomic.Bool     // the one that runs is in vain: the process ends
 	urgent     atomic.Bool     // a shutdown waits for it
+	flushes    atomic.Int32    // The number of FLUSHALL commands that wait for a save.
 	superseded atomic.Bool     // the one in the background that runs is in vain: what it saves has been flushed
 
 	// The rest is guarded by mu.
@@ -156,7 +157,7 @@ func (k *Keeper) tryDump() (_ counts, err error) {
 	k.progress.Reset()
 	changes := counts{}
 	file := Kind(s, k.Notice)
-	file.Progress, file.Urgent = &k.progress, k.urgent.Load
+	file.Progress, file.Urgent = &k.progress, func() bool { return k.urgent.Load() || k.flushes.Load() > 0 }
 	if err := k.Node.Files.Dump(w, file, func(m node.LogPosition) { changes[m.Of] = m.Changes }, nil); err != nil {
 		return nil, err
 	}
@@ -297,6 +298,8 @@ func (k *Keeper) Flushed() {
 	if len(k.Config.Current().Save) == 0 {
 		return
 	}
+	k.flushes.Add(1)
+	defer k.flushes.Add(-1)
 	k.writing.Lock()
 	changes, err := k.writeDump(0)
 	k.endSave(false, changes, err)

@@ -49,3 +49,10 @@ func CacheLimit() int64 {
 	}
 	return process.reserve() / 4
 }
+
+// Working returns the free memory from which budgets for concurrent commands are derived, so that
+// they shrink as the data grows. It uses the last measurement, so it is cheap.
+func Working() int64 {
+	reserve := process.reserve()
+	return max(process.reclaimable.Load()-reserve, reserve/2)
+}

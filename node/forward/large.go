@@ -35,7 +35,7 @@ const extraReads = 16
 
 // forwardedBytes limits the total size of the large writes that this node has in flight. Each may
 // be too small for a reservation, but is copied several times on every node.
-func forwardedBytes() int64 { return headroom.Capacity() / 32 }
+func forwardedBytes() int64 { return headroom.Working() / 24 }
 
 // reserveCopies waits for a large batch's turn, reserves the memory for its encoding, and checks that
 // the primary can decode it. After success, the caller must call release.

@@ -45,7 +45,7 @@ func (c keyCost) atMost(op *fsm.Op) int64 {
 
 // keyMemoryLimit limits what concurrent operations reserve for their keys. Further ones wait, because
 // they would otherwise be refused although each fits.
-func keyMemoryLimit() int64 { return headroom.Capacity() / 8 }
+func keyMemoryLimit() int64 { return headroom.Working() / 8 }
 
 // admitKeys waits for the turn of an operation with many keys, and reserves the memory for finding
 // the distinct ones. If that does not fit, it writes an error reply. Otherwise, the caller must call

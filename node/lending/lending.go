@@ -150,7 +150,7 @@ func New(n Node, o Options) *Coordinator {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
-	limit := func() int64 { return min(maxValues, headroom.Capacity()/16) }
+	limit := func() int64 { return min(maxValues, headroom.Working()/16) }
 	alive, cancel := context.WithCancel(context.Background())
 	return &Coordinator{n: n, opt: o, alive: alive, close: cancel, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{threshold: knob.LargeValue.Of(largeBytes)},
 		// Other nodes may still hold the numbers of an earlier process.

@@ -280,7 +280,12 @@ func (h *Halts) snapshotWith(req haltRequest) (r haltReply, err error) {
 	switch {
 	case err != nil:
 	case meta != nil && meta.Index >= req.Index:
-		r.Snapshot, r.Bytes = meta, max(meta.Size, g.Eviction.UsedMemory())
+		used := g.Eviction.UsedMemory()
+		r.Snapshot, r.Bytes = meta, max(meta.Size, used)
+		// If keys have been deleted since, a new snapshot may fit where this one does not.
+		if meta.Size > used+used/8+headroom.Asking && meta.Index < g.Comparison.AppliedHere() {
+			_ = g.Snapshots.SaveInBackground()
+		}
 	case g.Comparison.AppliedHere() >= req.Index:
 		_ = g.Snapshots.SaveInBackground() // It fails if a snapshot has already begun.
 	default:
