@@ -268,7 +268,8 @@ func (in *input) next(lim frameLimits) (args [][]byte, more bool, problem string
 		}
 		return in.keep(args), true, ""
 	}
-	if bytes := count * argumentBytes; in.oversized == nil && bytes >= headroom.Asking && !headroom.FitsInput(bytes) {
+	// Finding the command's keys takes as much again.
+	if bytes := count * argumentBytes; in.oversized == nil && bytes >= headroom.Asking && !headroom.Fits(2*bytes) {
 		in.oversized = commandName(packet)
 	}
 	if in.oversized != nil {

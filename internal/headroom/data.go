@@ -99,4 +99,8 @@ func ScriptBudget() int64 { return max(process.reclaimable.Load(), process.reser
 
 // Allowance returns how many bytes the commands of one log entry may allocate. It is at least
 // Asking, and covers what Take has just granted.
-func Allowance() int64 { return max(process.reclaimable.Load()-process.reserve()/2, Asking) }
+func Allowance() int64 {
+	free, reserve := process.reclaimable.Load(), process.reserve()
+	margin := min(reserve/2+free/8, reserve) // The error of the estimates grows with their sum.
+	return max(free-margin, Asking)
+}

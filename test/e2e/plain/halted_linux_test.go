@@ -133,7 +133,12 @@ func TestHaltedSingleNode(t *testing.T) {
 	// An acknowledged write cannot be left out.
 	n.await(0, "400000001", "EVAL", hog, "1", "k")
 	n.restart(0, true)
-	n.await(0, "ERR a replica has applied the entry", n.advice(n.awaitHalt(), "SKIP")...)
+	report = n.awaitHalt()
+	at := regexp.MustCompile(`(?s)log entry (\d+).*Operation (\d+), at fault.*has applied it before`).FindStringSubmatch(report)
+	if at == nil {
+		t.Fatalf("the report is:\n%s", report)
+	}
+	n.await(0, "ERR a replica has applied the entry", "HALTED", "SKIP", "1", at[1], at[2])
 	n.restart(0, false)
 	n.await(0, "hog", "GET", "k")
 }
@@ -210,7 +215,8 @@ func TestMemoryLimitHaltsShard(t *testing.T) {
 		}
 		return nil
 	})
-	n.send([]string{"SETRANGE", "large", "250000000", "x"})
+	// The primary asks its followers about a command's needs, but cannot know those of a script.
+	n.send([]string{"EVAL", "redis.call('SETRANGE', KEYS[1], 250000000, 'x')", "1", "large"})
 	e2e.Eventually(t, "the small nodes refuse the snapshot", func() (err error) {
 		for _, i := range []int{0, 2} {
 			if !n.Node(i).Running() {
@@ -222,6 +228,9 @@ func TestMemoryLimitHaltsShard(t *testing.T) {
 		}
 		return err
 	})
-	setLimit(2000)
+	setLimit(2000, 0)
 	n.await(0, "250000001", "STRLEN", "large")
+	n.send([]string{"DEL", "large"})
+	n.await(2, "No shard is halted", "HALTED", "SHOW")
+	n.awaitEqual()
 }

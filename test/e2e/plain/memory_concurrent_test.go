@@ -1,0 +1,79 @@
+package plain
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// These tests send commands that each fit into memory, but not all at once.
+
+// together sends a command on each of that many connections at once, and returns how many got -OOM.
+func (n limitedNode) together(clients int, command func(client int) (node int, args []string)) int {
+	n.t.Helper()
+	var refused atomic.Int64
+	var calls sync.WaitGroup
+	start := make(chan struct{})
+	for i := range clients {
+		node, args := command(i)
+		conn := e2e.DialNode(n.t, n.Cluster, node)
+		calls.Go(func() {
+			<-start
+			if reply, err := conn.Do(args...); strings.HasPrefix(string(reply.Str), "OOM ") {
+				refused.Add(1)
+			} else if err != nil || reply.IsError() {
+				n.t.Errorf("%s replies %.100s, %v", args[0], oneLine(reply), err)
+			}
+		})
+	}
+	close(start)
+	calls.Wait()
+	n.survives("SET", "k", "v")
+	return int(refused.Load())
+}
+
+func TestMemoryLimitWithSeveralPrimaries(t *testing.T) {
+	c, _ := harness.NewLimited(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3,
+		Args: []string{"--quorate-initial-groups", "3"}}, 256)
+	for i := range c.Len() {
+		e2e.Eventually(t, "each node leads a shard", func() error {
+			if info := e2e.Text(t, c.Addr(i), "INFO", "quorate"); !strings.Contains(strings.ReplaceAll(info, "control:state", ""), "state=leader") {
+				return fmt.Errorf("INFO shows %s", info)
+			}
+			return nil
+		})
+	}
+	n := limitedNode{Cluster: c, t: t}
+	if n.together(3, func(i int) (int, []string) {
+		return i, []string{"SETRANGE", "abc"[i : i+1], "94000000", "x"} // Each key is in another shard.
+	}) == 0 {
+		t.Error("all three values were accepted")
+	}
+}
+
+func TestMemoryLimitWithManyWriters(t *testing.T) {
+	n, value := startLimitedNodes(t, 3), strings.Repeat("x", 900_000)
+	n.pipeline(90, fillMegabyte)
+	for node := range 2 { // At least one is a follower.
+		if refused := n.together(150, func(int) (int, []string) { return node, []string{"SET", "k", value} }); refused > 0 {
+			t.Errorf("node %d has refused %d writes", node, refused)
+		}
+	}
+}
+
+func TestReadsOfManyKeysTakeTurns(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Loopback: true,
+		Args: []string{"--quorate-memory-limit", "256mb", "--quorate-initial-groups", "4"}})
+	n, mget := limitedNode{Cluster: c, t: t}, []string{"MGET"}
+	for i := range 10_000 {
+		mget = append(mget, fmt.Sprint("key:", i))
+	}
+	if refused := n.together(30, func(int) (int, []string) { return 0, mget }); refused > 0 {
+		t.Errorf("%d reads were refused", refused)
+	}
+}
