@@ -316,13 +316,12 @@ var table = []directive{
 		value: memory(mb, maxInt64, func(s *Settings) *int64 { return &s.ClientQueryBufferLimit }),
 		doc: "The maximum amount of incomplete or [queued](clients.md#pipelines) input from a client, in " +
 			"bytes. A client that exceeds it is disconnected.",
-		differs: "If the memory of the process is limited (by `ulimit -v` or a container), a request may " +
-			"use at most one eighth of that limit. A client that sends " +
-			"more is disconnected, and the server logs this.\n" +
+		differs: "A smaller request that [does not fit into memory](clients.md#memory-of-clients) gets `-OOM`.\n" +
 			"Requests larger than 1 MiB share a budget of 1 GiB, and replies larger than 1 MiB share " +
 			"a sixteenth of the machine's memory, or 256 MiB if that is more. " +
 			"If memory is limited, each budget is at most one sixteenth of the " +
 			"limit. A request or reply that does not fit waits. " +
+			"So do requests above 4 KiB, if the smaller ones together exceed the budget. " +
 			"Smaller replies that fit may overtake a waiting reply, with up to a quarter of the budget."},
 	{name: "client-output-buffer-limit", flags: multi,
 		def:   "normal 0 0 0 replica 256mb 64mb 60 pubsub 32mb 8mb 60",
@@ -350,7 +349,9 @@ var table = []directive{
 	{name: "tracking-table-max-keys", def: "1000000",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.TrackingTableMaxKeys }),
 		doc: "The maximum number of keys tracked for `CLIENT TRACKING`. Above this number, the server " +
-			"sends invalidation messages for some keys and stops tracking them. 0 means no limit."},
+			"sends invalidation messages for some keys and stops tracking them. 0 means no limit. " +
+			"It does the same if the keys take a quarter of the " +
+			"[process's memory limit](install.md#the-memory-limit-of-the-process), and earlier if memory is short."},
 	{name: "slowlog-log-slower-than", aliases: []string{"commandlog-execution-slower-than"}, def: "10000",
 		value: integer(-1, maxInt64, func(s *Settings) *int64 { return &s.SlowlogLogSlowerThan }),
 		doc: "The execution time at which a command is recorded in the slow log, in microseconds. 0 " +

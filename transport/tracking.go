@@ -154,7 +154,8 @@ func (t *tracker) remember(c *tracking, key []byte) {
 	}
 }
 
-// These estimate the memory of a tracked key without its name, and of each client that has read it.
+// trackedKeyBytes estimates the memory of a tracked key without its name, and readerBytes that of each
+// client that has read it.
 const trackedKeyBytes, readerBytes = 256, 24
 
 func (t *tracker) bytesLocked() int64 {

@@ -58,17 +58,29 @@ func (n mortalNodes) restart(node int, limited bool) {
 // returns the report of the first.
 func (n mortalNodes) awaitHalt() string {
 	n.t.Helper()
-	e2e.Eventually(n.t, "all nodes have halted the shard", func() (err error) {
-		for i := range n.Len() {
-			if !n.Node(i).Running() {
-				e2e.Must(n.t, n.Node(i).Start())
+	// A death takes seconds on some machines, so this limits their number instead of their total time.
+	const mostDeaths = 6
+	for deaths, halted := 0, false; !halted; {
+		before := deaths
+		e2e.Eventually(n.t, "all nodes have halted the shard, or one has died", func() (err error) {
+			for i := range n.Len() {
+				if !n.Node(i).Running() {
+					deaths++
+					e2e.Must(n.t, n.Node(i).Start())
+				}
+				if shards, _ := e2e.InfoOf(n.Addr(i), "quorate", "halted_shards"); shards != "1" {
+					err = fmt.Errorf("node %d has halted %q shards", i, shards)
+				}
 			}
-			if shards, _ := e2e.InfoOf(n.Addr(i), "quorate", "halted_shards"); shards != "1" {
-				err = fmt.Errorf("node %d has halted %q shards", i, shards)
+			if halted = err == nil; deaths > before {
+				return nil
 			}
+			return err
+		})
+		if deaths > mostDeaths*n.Len() {
+			n.t.Fatalf("the nodes have died %d times, and have not all halted the shard", deaths)
 		}
-		return err
-	})
+	}
 	return e2e.Text(n.t, n.Addr(0), "HALTED", "SHOW")
 }
 
