@@ -2,6 +2,7 @@ package transport
 
 import (
 	"reflect"
+	"strings"
 	"sync/atomic"
 	"testing"
 )
@@ -30,5 +31,20 @@ func TestSkippedCommand(t *testing.T) {
 				t.Fatalf("cut at %d, parts of %d bytes: got %q", cut, step, got)
 			}
 		}
+	}
+}
+
+// TestBlockedClientGivesUpShare blocks a client whose small request has needed a share, and which has
+// sent more.
+func TestBlockedClientGivesUpShare(t *testing.T) {
+	s, _, addr := plainServer(t)
+	s.Limits().LargeRequests.Store(1 << 20)
+	s.inputBytes.Add(2 << 20) // The buffers of other clients.
+	worker, value := dial(t, addr), strings.Repeat("x", 5000)
+	worker.do("SET k "+value+"\r\nBLPOP q 0\r\nSET k "+value[:3000], "+OK\r\n")
+	eventually(t, "the worker blocks", func() bool { return s.Stats().Blocked == 1 })
+	large := encode([][]byte{[]byte("SET"), []byte("k"), make([]byte, 2<<20)})
+	if out := everything(t, addr, large); out != "+OK\r\n" {
+		t.Errorf("the large request got %q", out)
 	}
 }

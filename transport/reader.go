@@ -185,9 +185,10 @@ func (in *input) resize(size int) {
 	scratch.Put(old)
 }
 
-// compact drops what was consumed, and gives an empty buffer back if it is large or has a share.
+// compact drops what was consumed, and gives back a large empty buffer, or the share of a smaller one.
 func (in *input) compact() {
-	if in.start > 0 {
+	consumed := in.start > 0
+	if consumed {
 		in.buf = in.buf[:copy(in.buf, in.buf[in.start:])]
 		in.start = 0
 	}
@@ -195,15 +196,14 @@ func (in *input) compact() {
 		in.args = nil
 	}
 	in.args = in.args[:0]
-	kept := scaled(usualInput)
-	if cap(in.buf) <= scaled(keepInput) {
-		if kept = scaled(smallInput); in.large == 0 || cap(in.buf) <= kept {
-			return
-		}
-	}
-	if len(in.buf) <= scaled(smallInput) && in.frame.wants() <= int64(scaled(smallInput)) {
+	switch {
+	case consumed && in.large > 0 && cap(in.buf) <= largeData():
+		// A blocked or streaming client would keep its share, and with it larger requests waiting.
+		in.proven = cap(in.buf)
+		in.resize(max(len(in.buf), scaled(smallInput)))
+	case cap(in.buf) > scaled(keepInput) && len(in.buf) <= scaled(smallInput) && in.frame.wants() <= int64(scaled(smallInput)):
 		in.proven = min(cap(in.buf), scratch.MaxPooled)
-		in.resize(kept)
+		in.resize(scaled(usualInput))
 	}
 }
 

@@ -301,7 +301,9 @@ func (s *Session) round() bool {
 		if s.closes() {
 			s.limitDrain()
 		}
-		lim.unauth = s.auth.mustAuth()
+		if lim.unauth = s.auth.mustAuth(); s.in.small && !lim.unauth {
+			s.in.small, s.in.much = false, s.in.full // The rest of the login's pipeline is read at once.
+		}
 	}
 	ok := s.finishRound()
 	s.used = time.Now()

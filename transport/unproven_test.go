@@ -48,3 +48,18 @@ func TestUnauthenticatedBuffersStaySmall(t *testing.T) {
 		t.Errorf("the input buffer has %d bytes", held)
 	}
 }
+
+// TestInputGrowsAfterLogin checks that the commands behind a login run in the same round. A client that
+// closes without reading would otherwise lose them when the first reply arrives.
+func TestInputGrowsAfterLogin(t *testing.T) {
+	s, _, addr := plainServer(t)
+	s.Users().DefaultPassword("secret")
+	const commands = 1000
+	if out := everything(t, addr, "AUTH secret\r\n"+strings.Repeat("INCR k\r\n", commands)); !strings.HasSuffix(out, ":1000\r\n") {
+		t.Fatalf("the replies end with %q", out[max(len(out)-40, 0):])
+	}
+	eventually(t, "the write is counted", func() bool { return s.Stats().Writes > 0 })
+	if writes := s.Stats().Writes; writes != 1 {
+		t.Errorf("the replies took %d writes", writes)
+	}
+}

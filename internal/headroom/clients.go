@@ -18,7 +18,7 @@ func TransactionLimit() int64 {
 func FitsRequest(held, size, known, all int64) bool {
 	const copies = 3
 	switch r := process; {
-	case max(size, known) > r.reserve()/16:
+	case max(size, known) > r.reserve()/8:
 		return r.fits(size, max(copies*known-size-held, 0), r.reserve())
 	case all > r.reserve()/4:
 		return !r.low(size)

@@ -493,18 +493,20 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 			return err
 		}
 	}
+	release, err := f.reserveCopies(to, u)
+	if err != nil {
+		return err
+	}
 	leave, waited := f.enter(u)
-	defer func() { leave() }()
+	defer func() {
+		leave()
+		release()
+	}()
 	if waited {
 		if err := f.obsolete(to, u); err != nil {
 			return err
 		}
 	}
-	release, err := f.reserveCopies(to, u)
-	if err != nil {
-		return err
-	}
-	defer release()
 	number, subscription := f.fw.next.Add(1), f.invalidations.numberFor(to.ID)
 	req := make([]byte, 16, 128) // For the ticket's term and the lock on all keys.
 	binary.BigEndian.PutUint64(req[8:], u.Held)
@@ -523,7 +525,8 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	}
 	// Recovery can last for a whole outage, in which other batches must still get their turn.
 	leave()
-	leave = func() {}
+	release()
+	leave, release = func() {}, func() {}
 	if errors.Is(err, store.ErrUncertain) {
 		a, err = f.recoverAnswer(t, u)
 	}

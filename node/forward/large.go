@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -51,13 +52,16 @@ func (f *Group) reserveCopies(to *slots.Node, u *fsm.Unit) (release func(), err 
 			return nil, err
 		}
 	}
-	copied := size
+	copied, take := size, headroom.Take
+	if !slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return op.Growth() > 0 }) {
+		take = headroom.TakeReserve // A full node must still read and delete keys.
+	}
 	if f.id != First {
 		copied += size // See address.
 	}
 	if copied < headroom.Asking {
 		copied = 0
-	} else if !headroom.Take(copied) {
+	} else if !take(copied) {
 		turn.Give(queued)
 		return nil, store.ErrNoMemory
 	}
