@@ -316,7 +316,8 @@ var table = []directive{
 		value: memory(mb, maxInt64, func(s *Settings) *int64 { return &s.ClientQueryBufferLimit }),
 		doc: "The maximum amount of incomplete or [queued](clients.md#pipelines) input from a client, in " +
 			"bytes. A client that exceeds it is disconnected.",
-		differs: "A smaller request that [does not fit into memory](clients.md#memory-of-clients) gets `-OOM`.\n" +
+		differs: "A request within this limit gets `-OOM` if it " +
+			"[does not fit into memory](clients.md#memory-of-clients).\n" +
 			"Requests larger than 1 MiB share a budget of 1 GiB, and replies larger than 1 MiB share " +
 			"a sixteenth of the machine's memory, or 256 MiB if that is more. " +
 			"If memory is limited, each budget is at most one sixteenth of the " +
@@ -350,7 +351,7 @@ var table = []directive{
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.TrackingTableMaxKeys }),
 		doc: "The maximum number of keys tracked for `CLIENT TRACKING`. Above this number, the server " +
 			"sends invalidation messages for some keys and stops tracking them. 0 means no limit. " +
-			"It does the same if the keys take a quarter of the " +
+			"The server also drops keys if they take a quarter of the " +
 			"[process's memory limit](install.md#the-memory-limit-of-the-process), and earlier if memory is short."},
 	{name: "slowlog-log-slower-than", aliases: []string{"commandlog-execution-slower-than"}, def: "10000",
 		value: integer(-1, maxInt64, func(s *Settings) *int64 { return &s.SlowlogLogSlowerThan }),

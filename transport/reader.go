@@ -45,7 +45,7 @@ type input struct {
 	frame framer
 	full  bool // the last read filled the buffer
 	much  bool // it brought so much that there may be more
-	small bool // Rounds stay short, and with them their arguments and replies.
+	small bool // The client has not authenticated, so the buffer grows only if a command needs it.
 
 	queue inputQueue // arrived after buf
 
@@ -123,9 +123,11 @@ func (in *input) grow(limit, totalLimit int64) error {
 	if want := in.frame.wants(); want > size && want <= int64(min(2*in.proven, scratch.MaxPooled)) {
 		size, in.proven = want, 0
 	}
-	size = min(size, limit+1)                          // one more, to notice when it is reached
-	rested := in.buf != nil && cap(in.buf) == 0        // it gets back what it has given up when it was idle
-	skippable := size > usualInput && in.frame.pos > 0 // A single line is not, but is limited to maxLine.
+	size = min(size, limit+1) // The extra byte shows that the limit is exceeded.
+	// A client that released its buffer while it was idle may always allocate a new one.
+	rested := in.buf != nil && cap(in.buf) == 0
+	// An inline command or a header line cannot be discarded, but maxLine limits its size.
+	skippable := size > usualInput && in.frame.pos > 0
 	if totalLimit > 0 && !rested && in.total.Load()+size-int64(cap(in.buf)) > totalLimit {
 		if skippable {
 			return errInputMemory
@@ -185,7 +187,8 @@ func (in *input) resize(size int) {
 	scratch.Put(old)
 }
 
-// compact drops what was consumed, and gives back a large empty buffer, or the share of a smaller one.
+// compact drops the consumed input. It also shrinks a large buffer that is almost empty, and
+// releases the share of a smaller buffer.
 func (in *input) compact() {
 	consumed := in.start > 0
 	if consumed {
@@ -198,7 +201,8 @@ func (in *input) compact() {
 	in.args = in.args[:0]
 	switch {
 	case consumed && in.large > 0 && cap(in.buf) <= largeData():
-		// A blocked or streaming client would keep its share, and with it larger requests waiting.
+		// Otherwise, a blocked or streaming client would keep its share, and large requests would
+		// wait for it indefinitely.
 		in.proven = cap(in.buf)
 		in.resize(max(len(in.buf), scaled(smallInput)))
 	case cap(in.buf) > scaled(keepInput) && len(in.buf) <= scaled(smallInput) && in.frame.wants() <= int64(scaled(smallInput)):
@@ -268,7 +272,7 @@ func (in *input) next(lim frameLimits) (args [][]byte, more bool, problem string
 		}
 		return in.keep(args), true, ""
 	}
-	// Finding the command's keys takes as much again.
+	// The argument slices count twice, because finding the command's keys needs as much memory.
 	if bytes := count * argumentBytes; in.oversized == nil && bytes >= headroom.Asking && !headroom.Fits(2*bytes) {
 		in.oversized = commandName(packet)
 	}

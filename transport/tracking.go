@@ -49,16 +49,16 @@ type tracker struct {
 
 	mu        sync.Mutex
 	tracked   map[int64]*tracking
-	keys      map[string]map[int64]struct{} // who has read a key
-	items     int                           // sum of those
+	keys      map[string]map[int64]struct{} // The IDs of the clients that have read each key.
+	items     int                           // The total number of those IDs.
 	nameBytes int                           // The total length of the keys.
 	prefixes  map[string]*prefix
 	lengths   map[int]int       // prefixes by length
 	pending   []*prefix         // prefixes with changed keys
-	notices   uint64            // how often groups have said that any of their keys may have changed
-	noticeOf  map[uint32]uint64 // the number of each group's last one
+	notices   uint64            // How often a shard has invalidated all its keys.
+	noticeOf  map[uint32]uint64 // The number of each shard's last such notice.
 	lookup    func(id int64) *Session
-	send      func(c *tracking, keys []string) // to a session of another node; must not block
+	send      func(c *tracking, keys []string) // Notifies a session on another node. It must not block.
 }
 
 // prefix is a prefix that is tracked in BCAST mode.

@@ -11,10 +11,11 @@ func TransactionLimit() int64 {
 	return max(process.reclaimable.Load()/4, Capacity()/8, leastTransaction)
 }
 
-// FitsRequest reports whether the buffer for an arriving command may grow from held to size bytes.
-// The command has at least known bytes, and the buffers of all clients take all bytes. A large command
-// must leave room for its copies. Only a few small ones may use the reserve, because other nodes may
-// be sending as much.
+// FitsRequest reports whether a client's input buffer may grow from held to size bytes. known is the
+// minimum size of the arriving command, and all is the total size of all clients' buffers.
+//
+// A large command must leave room for its copies. A small one may use the reserve, but only while
+// the total is low, because other nodes may be forwarding as much.
 func FitsRequest(held, size, known, all int64) bool {
 	const copies = 3
 	switch r := process; {

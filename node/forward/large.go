@@ -43,11 +43,13 @@ func forwardedBytes() int64 { return headroom.Working() / 24 }
 func (f *Group) reserveCopies(to *slots.Node, u *fsm.Unit) (release func(), err error) {
 	const smallBatch = 16 << 10
 	size := int64(u.ForwardSize())
-	if size < smallBatch || u.Held != 0 { // Other parts of a held transaction may have run.
+	// A batch under the lock on all keys is not refused, because its other parts may have run.
+	if size < smallBatch || u.Held != 0 {
 		return func() {}, nil
 	}
 	turn, queued := budget.Share{Budget: f.fw.writeBytes}, int64(0)
-	if u.Writes() && u.Borrowed() == nil { // The writes in flight may be waiting for the others.
+	// Reads and cross-shard transactions do not queue, because queued writes may be waiting for them.
+	if u.Writes() && u.Borrowed() == nil {
 		if queued = size; !turn.Await(size, func() bool { err = f.obsolete(to, u); return err != nil }) {
 			return nil, err
 		}
@@ -57,7 +59,7 @@ func (f *Group) reserveCopies(to *slots.Node, u *fsm.Unit) (release func(), err 
 		take = headroom.TakeReserve // A full node must still read and delete keys.
 	}
 	if f.id != First {
-		copied += size // See address.
+		copied += size // Group.address copies the request to prepend the shard ID.
 	}
 	if copied < headroom.Asking {
 		copied = 0

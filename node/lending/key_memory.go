@@ -62,7 +62,8 @@ func (l *Coordinator) admitKeys(u *fsm.Unit) (release func(), ok bool) {
 	op.Uses(func(_ int, key []byte, _ fsm.Use) { uses, names = uses+1, names+int64(len(key)) })
 	routing := routingCost.bytes*uses + routingCost.nameCopies*names
 	turn, queued := budget.Share{Budget: l.keyMemory}, routing+step.bytes*uses+step.nameCopies*names
-	if u.Held != 0 || queued == 0 || !turn.Await(queued, l.stopping) { // All others wait for a held operation.
+	// An operation with the lock on all keys does not queue, because the others are waiting for it.
+	if u.Held != 0 || queued == 0 || !turn.Await(queued, l.stopping) {
 		queued = 0
 	}
 	reserved, ok := reserve(u, routing)
@@ -98,6 +99,8 @@ func (l *Coordinator) reserveKeys(u *fsm.Unit, c keyCost) (release func(), ok bo
 	}, ok
 }
 
+// reserve takes bytes from the meter, unless they are few. If they do not fit, it writes an error
+// reply. Otherwise, the caller must release the reserved bytes.
 func reserve(u *fsm.Unit, bytes int64) (reserved int64, ok bool) {
 	if bytes < headroom.Asking {
 		return 0, true
