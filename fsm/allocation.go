@@ -189,13 +189,16 @@ func (m *Machine) collectIfShort(needed int64) {
 	}
 }
 
+// negligibleNeeds is the size in bytes below which a command neither waits for others nor aborts a
+// snapshot.
+const negligibleNeeds = 128 << 10
+
 // awaitMemory makes room for a command that is about to allocate needed bytes. If memory is short,
 // it waits for a garbage collection. A large command may then also wait for large commands in other
 // goroutines to end (Options.Begin), so that their allocations do not add up. The caller must call
 // end after the command, unless it is nil.
 func (m *Machine) awaitMemory(needed int64) (end func()) {
-	const negligible = 128 << 10
-	if needed < negligible || m.beginStep == nil {
+	if needed < negligibleNeeds || m.beginStep == nil {
 		m.collectIfShort(needed)
 		return nil
 	}

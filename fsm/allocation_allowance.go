@@ -145,6 +145,7 @@ func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) 
 		if Wraps(cmd) {
 			needed = 0 // The commands within it wait for their own memory.
 		}
+		m.snapshots.yield(needed)
 		if end := m.awaitMemory(needed); end != nil {
 			defer end()
 		}

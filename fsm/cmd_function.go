@@ -42,12 +42,12 @@ func fcall(c *frame) {
 		return
 	}
 	h := c.writeHost(f.Flags, nkeys)
+	defer h.free()
 	defer c.enter(&local.Script{Function: true, Name: f.Name, Command: c.Args, Logged: true})()
 	mark := c.Mark()
 	c.m.interp.CallFunction(f, c.scriptCall(h, nkeys), c.Writer)
 	h.conclude(mark)
 	f.Wrote.Store(h.wrote)
-	h.free()
 }
 
 // fcallRO implements FCALL_RO function numkeys [key ...] [arg ...].

@@ -239,13 +239,13 @@ func (c *frame) runScript(s *script.Script, nkeys int) {
 		return
 	}
 	h := c.writeHost(s.Flags, nkeys)
+	defer h.free()
 	run := &local.Script{Command: c.Args, Logged: true}
 	defer c.enter(run)()
 	mark := c.Mark()
 	c.m.interp.Run(s, c.scriptCall(h, nkeys), c.Writer)
 	h.conclude(mark)
 	s.Wrote.Store(h.wrote)
-	h.free()
 }
 
 // readScript runs a script that may only read.
@@ -260,6 +260,8 @@ func (c *frame) readScript(s *script.Script, nkeys int) {
 
 // runRead runs a read-only script or function. It can be killed unless it is inside ONCE.
 func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Call) bool) (finished bool) {
+	h := call.Host.(*scriptHost)
+	defer h.free()
 	if s.Logged = call.Logged; !call.Logged && c.m.Scripting.dryRun == nil && c.m.admitScript(&c.m.running.Reads) {
 		defer c.m.running.Reads.Leave()
 	}
@@ -274,9 +276,7 @@ func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Cal
 	wanted := c.wanted.any()
 	finished = run(call)
 	concludeAbort(s, c, mark, wanted)
-	h := call.Host.(*scriptHost)
 	h.conclude(mark)
-	h.free()
 	return finished
 }
 

@@ -154,6 +154,7 @@ type processState struct {
 	scriptRoom func() int64
 	collect    func(needed int64)
 	beginStep  func(needed int64) (end func())
+	claim      func(bytes int64) (release func())
 
 	snapshots snapshotGuard
 
@@ -177,7 +178,7 @@ func newProcessState(o *Options) processState {
 		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{}, receipts: &Receipts{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
 		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room,
-		snapshots: snapshotGuard{spare: o.Spare}, scriptRoom: o.ScriptRoom, collect: o.Collect, beginStep: o.Begin,
+		snapshots: snapshotGuard{spare: o.Spare}, scriptRoom: o.ScriptRoom, collect: o.Collect, beginStep: o.Begin, claim: o.Claim,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
 		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
 		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
@@ -264,6 +265,8 @@ type Options struct {
 	// Begin is called instead for a command that needs much, and may also wait for the end of such
 	// commands in other goroutines. It may be nil.
 	Begin func(needed int64) (end func())
+	// Claim keeps other work from reserving bytes that a logged script may need. It may be nil.
+	Claim func(bytes int64) (release func())
 	// ScriptRoom returns how many bytes a script on the read path may allocate without asking Room.
 	// It may be nil.
 	ScriptRoom func() int64

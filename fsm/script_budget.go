@@ -63,6 +63,7 @@ func setLive(c *frame) {
 // give sets the feature level and the limits for a run of a script.
 func (h *scriptHost) give(call *script.Call) {
 	m := h.read.m
+	call.Meter = h
 	if call.Level, call.Logged = h.rules(), h.logged(); call.Logged {
 		call.Steps, call.Bytes, call.Live = m.budget.steps, m.budget.bytes, m.budget.live
 		return

@@ -63,6 +63,9 @@ const keepScriptReply = 4 << 10
 
 // free keeps the host for another run. Nobody may know it any more.
 func (h *scriptHost) free() {
+	if h.script.Returned != nil { // A panic may have skipped it.
+		h.script.Returned()
+	}
 	hosts := &h.read.m.Scripting.hosts
 	*h = scriptHost{reply: resp.Writer{Buf: h.reply.Buf[:0], Room: h.reply.Room}}
 	if cap(h.reply.Buf) > knob.KeptBuffer.Of(keepScriptReply) {
@@ -222,7 +225,11 @@ func (h *scriptHost) affords(bytes int64) bool {
 	if bytes/5*4-beside > h.left {
 		return false
 	}
-	return h.logged() || h.read.m.room == nil || h.read.m.room(2*bytes)
+	if h.logged() {
+		h.makeRoom(bytes)
+		return true
+	}
+	return h.read.m.room == nil || h.read.m.room(2*bytes)
 }
 
 // rules returns the level by which the script runs: its entry's, or the group's for one that is

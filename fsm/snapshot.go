@@ -111,7 +111,11 @@ func (m *Machine) openSnapshot() *Snapshot {
 	s.ks, s.guard, s.remove = m.ks, &m.snapshots, func() {
 		s.closeViews()
 		unhook()
+		clear(s.dbs) // They may have been flushed.
+		s.aside = nil
+		m.snapshots.open = slices.DeleteFunc(m.snapshots.open, func(o *Snapshot) bool { return o == s })
 	}
+	m.snapshots.open = append(m.snapshots.open, s)
 	return s
 }
 
@@ -135,7 +139,7 @@ func (s *Snapshot) Release() {
 	s.staging.spool.Release()
 	s.drop()
 	s.remove()
-	s.guard, s.dbs = nil, nil
+	s.guard = nil
 }
 
 // drop forgets what is still to be written.
@@ -243,7 +247,7 @@ func (s *Snapshot) writeSlots(out *rdb.Writer, rlock sync.Locker) (err error) {
 	for more := true; more && err == nil; {
 		var copied *largeKey
 		rlock.Lock()
-		more, err = s.collect(), s.err
+		more, err = s.collect(), s.checkMemory()
 		if s.large != nil && s.large.isCopy() {
 			copied, s.large = s.large, nil
 		}

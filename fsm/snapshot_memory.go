@@ -10,7 +10,8 @@ import (
 // This file limits the memory of open snapshots. Writes continue while a snapshot is written out,
 // so the keyspace calls a hook before each one, in which the snapshot saves the old value. A
 // replica cannot refuse a logged write, so the snapshot is aborted if the process is about to run
-// out of memory.
+// out of memory. That is checked at each write to its shard, before a command that needs much, and
+// while the snapshot is written out, because other shards use the same memory.
 //
 // Reserving the memory in advance would halve a node's capacity. Making writes wait would let a
 // slow reader of the snapshot block the shard.
@@ -29,6 +30,10 @@ const (
 	// A snapshot checks the spare memory again after it has taken 1/allowanceShare of it, because
 	// other shards use that memory too.
 	allowanceShare = 16
+	// leastRetained is the memory below which aborting a snapshot does not help other work.
+	leastRetained = 1 << 20
+	// batchesPerCheck is how many batches a snapshot writes out between two checks of the memory.
+	batchesPerCheck = 8
 )
 
 // A snapshotGuard is what a machine tells its open snapshots about memory. spare returns the memory
@@ -39,7 +44,7 @@ type snapshotGuard struct {
 	entries   uint64            // Counts the applied entries.
 	places    int64             // Command.Scatter of the latest write in this entry, or 0.
 	rewritten int64             // Command.Rewrites of that write.
-	aborted   []func()          // These remove the hooks of aborted snapshots.
+	open      []*Snapshot       // The snapshots that have a hook.
 }
 
 // beginWrite records what prepareWrite needs to know about the next command, because the keyspace's
@@ -53,13 +58,34 @@ func (g *snapshotGuard) beginWrite(cmd *Command, args [][]byte, rewritten int64)
 	g.rewritten = rewritten
 }
 
-// endEntry follows each log entry. It removes the hooks of aborted snapshots, which is not possible
-// during a command, and so lets the keyspace free what they have retained.
-func (g *snapshotGuard) endEntry() {
-	for _, remove := range g.aborted {
-		remove()
+// yield aborts the snapshots whose memory is needed for that many bytes. It needs the machine alone,
+// and must not be called from a hook of the keyspace.
+func (g *snapshotGuard) yield(needed int64) {
+	for _, s := range g.open {
+		if needed >= negligibleNeeds && s.err == nil && s.obstructs(needed) {
+			s.abort()
+		}
 	}
-	g.aborted, g.places, g.rewritten = nil, 0, 0
+	g.removeAborted()
+}
+
+// removeAborted removes the hooks of aborted snapshots, and frees what they have retained.
+func (g *snapshotGuard) removeAborted() {
+	for i := len(g.open) - 1; i >= 0; i-- {
+		if s := g.open[i]; s.err != nil {
+			s.remove()
+			g.collect()
+		}
+	}
+}
+
+// collect forces a garbage collection, by a request that cannot be met.
+func (g *snapshotGuard) collect() { g.spare(math.MaxInt64 / 2) }
+
+// endEntry follows each log entry.
+func (g *snapshotGuard) endEntry() {
+	g.removeAborted()
+	g.places, g.rewritten = 0, 0
 	g.entries++
 }
 
@@ -70,6 +96,28 @@ type snapshotMemory struct {
 	allowance int64  // The bytes that it may take before it asks Options.Spare again.
 	askedAt   uint64 // The entry for which that holds.
 	tooLarge  int    // The smallest string whose copy did not fit, or zero.
+	retained  int64  // Roughly what writes have made it retain, including what it has since freed.
+	batches   int    // How many it has written out.
+}
+
+// obstructs reports whether the process lacks needed bytes, and aborting the snapshot would free some.
+func (s *Snapshot) obstructs(needed int64) bool {
+	return s.guard.spare != nil && (s.retained >= leastRetained || s.ks.RetainsFlushed()) && s.guard.spare(needed) < 0
+}
+
+// abort makes the snapshot fail. It needs the machine alone.
+func (s *Snapshot) abort() {
+	s.err = ErrSnapshotMemory
+	s.drop()
+	s.closeViews()
+}
+
+// checkMemory returns the error with which writing out the snapshot must end, if there is one.
+func (s *Snapshot) checkMemory() error {
+	if s.batches++; s.err == nil && s.batches%batchesPerCheck == 0 && s.obstructs(0) {
+		return ErrSnapshotMemory
+	}
+	return s.err
 }
 
 // affords reports whether the snapshot may take that many more bytes. It asks for the spare memory
@@ -100,7 +148,8 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	// reads the same bytes.
 	switch e := w.Value; {
 	case e == nil && w.Entry != nil:
-		s.allowance -= int64(w.Entry.MemUsage()) // It is allocated already, but is not freed.
+		kept := int64(w.Entry.MemUsage()) // It is allocated already, but is not freed.
+		s.allowance, s.retained = s.allowance-kept, s.retained+kept
 	case e == nil:
 	case !e.Large():
 		bytes += e.MemUsage()
@@ -109,14 +158,9 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	case borrowed || view != nil && view.Shares(e):
 		bytes += e.StrLen()
 	}
-	if !s.affords(bytes) {
-		s.err = ErrSnapshotMemory
-		s.drop()
-		s.closeViews()
-		s.guard.aborted = append(s.guard.aborted, s.remove)
-		// A request that cannot be met forces a garbage collection. That frees the snapshot's
-		// copies before the write allocates more.
-		s.guard.spare(math.MaxInt64 / 2)
+	if s.retained += int64(bytes); !s.affords(bytes) {
+		s.abort()
+		s.guard.collect() // Free the snapshot's copies before the write allocates more.
 		return false
 	}
 	if borrowed {

@@ -66,7 +66,7 @@ func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running 
 	o.Group = func(g *store.GroupOptions) {
 		g.Machine.AnyKey = func() bool { return cfg.Current().CrossSlot == "yes" }
 		g.Machine.Memory, g.Machine.Running, g.Machine.Brought, g.Machine.Commands, g.Machine.Names = memory, running, brought, set, names
-		g.Machine.Room, g.Machine.Spare = headroom.Fits, headroom.Spare
+		g.Machine.Room, g.Machine.Spare, g.Machine.Claim = headroom.Fits, headroom.Spare, headroom.Claim
 		g.Machine.ScriptRoom, g.Machine.Collect, g.Machine.Begin = headroom.ScriptBudget, headroom.Collect, headroom.Begin
 		g.MinReplicas = func() (int, time.Duration) {
 			s := cfg.Current()

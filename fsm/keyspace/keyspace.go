@@ -106,7 +106,8 @@ func (ks *Keyspace) place(i int) **DB {
 }
 
 // BeforeWrite installs a function that is called before any key of a slot of a database
-// changes, and returns a function that removes it, between commands. A snapshot uses it to save what it has not saved yet.
+// changes. A snapshot uses it to save what it has not written yet. remove must not be called from a
+// hook, or while a command reads a database that it has flushed.
 //
 // Flush and Swap don't call it: they change which databases the keyspace has,
 // not what is in one. Who wants to know the databases as they were keeps what

@@ -55,6 +55,10 @@ func (ks *Keyspace) releaseFlushed() {
 	})
 }
 
+// RetainsFlushed reports whether a flushed database has not been freed yet. Between commands, a hook
+// is the only reason for that.
+func (ks *Keyspace) RetainsFlushed() bool { return len(ks.flushed) > 0 }
+
 // InSlabs returns how many bytes keys and values have there, with those that wait to be freed.
 func (ks *Keyspace) InSlabs() (bytes int64) {
 	for _, d := range ks.dbs {

@@ -44,8 +44,21 @@ type Limits struct {
 	First int64
 	More  func() bool
 
+	// Meter, if set, is asked whenever the run has allocated another MeterStep bytes.
+	Meter Meter
+
 	// Stop, if set, ends the run soon after it becomes true.
 	Stop *atomic.Bool
+}
+
+// MeterStep is the most that a run allocates without asking its Meter.
+const MeterStep = 1 << 20
+
+// A Meter connects a run to the memory of the process. Its calls change no charges.
+type Meter interface {
+	// Grow is called before an allocation after which the run holds that many bytes. It may block.
+	// If it returns false, the run ends as if it had reached Limits.Bytes.
+	Grow(held int64) bool
 }
 
 // budget is what a run has left.
@@ -54,6 +67,7 @@ type budget struct {
 	reserve int64 // the remaining steps
 	bytes   int64 // bytes until the next check
 	granted int64 // the bytes that the run will have allocated by then
+	meterAt int64 // the allocated bytes at which Limits.Meter is asked
 	limits  Limits
 
 	// See collect.go.
@@ -64,7 +78,7 @@ type budget struct {
 }
 
 func newBudget(l Limits) budget {
-	b := budget{reserve: l.Steps, limits: l}
+	b := budget{reserve: l.Steps, meterAt: MeterStep, limits: l}
 	if l.Live > 0 && l.Live < l.Bytes {
 		b.collectAt = max(l.Live/2, 1)
 	} else {
@@ -84,6 +98,9 @@ func (b *budget) grant() {
 		if threshold > 0 {
 			bytes = min(bytes, threshold-b.held())
 		}
+	}
+	if b.limits.Meter != nil {
+		bytes = min(bytes, b.meterAt-used)
 	}
 	b.bytes, b.granted = bytes, used+bytes
 }
@@ -147,6 +164,11 @@ func (h *heap) requestBytes(n int64) {
 	}
 	if n > h.BytesLeft() {
 		h.owner.Abort(ErrMemory)
+	}
+	if meter := h.limits.Meter; meter != nil && n > h.meterAt-h.BytesUsed() {
+		if h.meterAt = h.BytesUsed() + n + MeterStep; !meter.Grow(h.held() + n) {
+			h.owner.Abort(ErrMemory)
+		}
 	}
 	if h.collectAt > 0 && n > h.collectAt-h.held() {
 		unused := max(h.fuel, 0)

@@ -99,7 +99,7 @@ func (s *State) End() (modified bool) {
 		clear(s.frames[:min(s.depth, cap(s.frames))])
 		s.thread = thread{stack: s.stack, size: initialStack, frames: s.frames[:0], depth: initialDepth, open: s.open[:0]}
 	}
-	s.limits.More, s.limits.Stop = nil, nil
+	s.limits.More, s.limits.Meter, s.limits.Stop = nil, nil, nil
 	s.tables, s.parts = &s.noArena.tables, &s.noArena.parts
 	return s.modified
 }

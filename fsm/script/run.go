@@ -56,6 +56,10 @@ type Call struct {
 	// Limits bound the run. Zero Steps or Bytes mean those of a library's code. Only a run that is
 	// not Logged may have More or Stop.
 	luavm.Limits
+
+	// Returned, if set, is called when the code has ended, before the reply is written. The host
+	// may set it during the run.
+	Returned func()
 }
 
 // The limits of a library's code while it is loaded.

@@ -158,6 +158,9 @@ func (b *sandbox) run(name, source string, c *Call, w *resp.Writer, push func())
 			panic(err)
 		}
 	})
+	if c.Returned != nil {
+		c.Returned()
+	}
 	finished = failure == nil || failure.Abort != errAbandoned
 	if finished && (!w.Discard || w.Heard != nil) {
 		b.writeOutcome(w, failure, name, source)

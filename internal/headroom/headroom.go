@@ -123,6 +123,12 @@ func Take(n int64) bool { return process.take(n, process.reserve()) }
 // allocations, such as deleting many keys.
 func TakeReserve(n int64) bool { return process.take(n, process.reserve()/2) }
 
+// Claim reserves n bytes even if they do not fit, for work that cannot be refused.
+func Claim(n int64) (release func()) {
+	process.promised.Add(n)
+	return func() { Give(n) }
+}
+
 // Negligible reports whether the reserve of a process with the same limit covers n bytes, even if
 // several other processes send it that many at once.
 func Negligible(n int64) bool { return n < max(Asking, process.reserve()/8) }

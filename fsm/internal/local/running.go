@@ -2,6 +2,7 @@ package local
 
 import (
 	"cmp"
+	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/monotonic"
@@ -73,6 +74,10 @@ type Running struct {
 	Large   Turn // Held by the script that may allocate a lot of memory.
 	Reads   Gate // For the read path, under a memory limit.
 	DryRuns Gate // Separate, because they wait for shards whose locks those reads hold.
+
+	// LargeLogged is held by the logged script that may allocate a lot of memory. It is separate
+	// from Large, whose holder may be a dry run that waits for the shard of that script.
+	LargeLogged sync.Mutex
 }
 
 // Script describes a running script or function.
