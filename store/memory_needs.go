@@ -35,7 +35,7 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 		own, shared := s.needs(&u.Ops[i])
 		switch {
 		case own+shared < headroom.Asking: // Too small to need a reservation.
-		case !takeFor(&u.Ops[i], own):
+		case !headroom.TakeFor(own, u.Ops[i].Growth() > 0):
 			u.Unaffordable(i)
 		case shared > largest && !s.promised.change(largest, shared):
 			headroom.Give(own)
@@ -67,14 +67,6 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 		give()
 		giveAtReplicas()
 	}
-}
-
-// takeFor reserves bytes for an operation. A full node must still be able to delete many keys.
-func takeFor(op *fsm.Op, bytes int64) bool {
-	if op.Growth() == 0 {
-		return headroom.TakeReserve(bytes)
-	}
-	return headroom.Take(bytes)
 }
 
 // needs returns how many bytes an operation needs while it waits, and how many only when it runs.

@@ -123,6 +123,15 @@ func Take(n int64) bool { return process.take(n, process.reserve()) }
 // allocations, such as deleting many keys.
 func TakeReserve(n int64) bool { return process.take(n, process.reserve()/2) }
 
+// TakeFor is Take for a command that adds data, and TakeReserve for any other, because a full node
+// must still read and delete keys.
+func TakeFor(n int64, addsData bool) bool {
+	if addsData {
+		return Take(n)
+	}
+	return TakeReserve(n)
+}
+
 // Claim reserves n bytes even if they do not fit, for work that cannot be refused.
 func Claim(n int64) (release func()) {
 	process.promised.Add(n)

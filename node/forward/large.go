@@ -54,16 +54,13 @@ func (f *Group) reserveCopies(to *slots.Node, u *fsm.Unit) (release func(), err 
 			return nil, err
 		}
 	}
-	copied, take := size, headroom.Take
-	if !slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return op.Growth() > 0 }) {
-		take = headroom.TakeReserve // A full node must still read and delete keys.
-	}
+	copied := size
 	if f.id != First {
 		copied += size // Group.address copies the request to prepend the shard ID.
 	}
 	if copied < headroom.Asking {
 		copied = 0
-	} else if !take(copied) {
+	} else if !headroom.TakeFor(copied, slices.ContainsFunc(u.Ops, addsData)) {
 		turn.Give(queued)
 		return nil, store.ErrNoMemory
 	}
@@ -71,27 +68,30 @@ func (f *Group) reserveCopies(to *slots.Node, u *fsm.Unit) (release func(), err 
 		headroom.Give(copied)
 		turn.Give(queued)
 	}
-	if !f.primaryCanDecode(to, u, size) {
+	if err := f.awaitPrimaryMemory(to, u, size); err != nil {
 		release()
-		return nil, store.ErrNoMemory
+		return nil, err
 	}
 	return release, nil
 }
 
-// primaryCanDecode reports whether the primary has the memory for a batch of that encoded size. It
+func addsData(op fsm.Op) bool { return op.Growth() > 0 }
+
+// awaitPrimaryMemory waits briefly until the primary can decode a batch of that encoded size. It
 // leaves nothing reserved there, because the primary then makes its own reservation.
-func (f *Group) primaryCanDecode(to *slots.Node, u *fsm.Unit, size int64) bool {
-	if f.fw.opt.ReserveAt == nil {
-		return true
-	}
+func (f *Group) awaitPrimaryMemory(to *slots.Node, u *fsm.Unit, size int64) error {
 	for i := range u.Ops {
 		size += u.Ops[i].StoredBytes() // This bounds the decoded arguments.
 	}
-	release, ok := f.fw.opt.ReserveAt([]string{to.ID}, f.id, size)
-	if ok {
-		release()
+	if f.fw.opt.ReserveAt == nil || headroom.Negligible(size) {
+		return nil
 	}
-	return ok
+	release, ok := f.fw.opt.ReserveAt([]string{to.ID}, f.id, size)
+	if !ok {
+		return store.ErrNoMemory
+	}
+	release()
+	return f.obsolete(to, u)
 }
 
 // obsolete returns an error if a batch that has waited should no longer be sent to the node, because

@@ -105,11 +105,7 @@ func reserve(u *fsm.Unit, bytes int64) (reserved int64, ok bool) {
 	if bytes < headroom.Asking {
 		return 0, true
 	}
-	take := headroom.Take
-	if u.Ops[0].Growth() == 0 { // A full node must still read and delete keys.
-		take = headroom.TakeReserve
-	}
-	if !take(bytes) {
+	if !headroom.TakeFor(bytes, u.Ops[0].Growth() > 0) {
 		replyNoMemory(u)
 		return 0, false
 	}

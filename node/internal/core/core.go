@@ -70,6 +70,7 @@ type Core struct {
 	joinFailure atomic.Pointer[string]        // See JoinFailure.
 
 	reservations sync.Map // A *remoteReservation for each memoryRequest.ID.
+	silentSince  sync.Map // For each node that has failed isAlive, its Mux.Heard at that time.
 }
 
 // NewCore returns a Core. Call LoadIdentity and then Initialize before using it.

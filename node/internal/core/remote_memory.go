@@ -91,11 +91,19 @@ func nodesWhere(nodes []*slots.Node, test func(*slots.Node) bool) (passed []*slo
 	return passed
 }
 
-// isAlive sends a request that a node answers without waiting for anything.
+// isAlive sends a request that a node answers without waiting for anything. If that has failed, it
+// does not wait for the node again until it has sent something.
 func (c *Core) isAlive(to *slots.Node) bool {
+	heard := c.Mux.Heard(to.ID)
+	if since, found := c.silentSince.Load(to.ID); found && !heard.IsZero() && heard.Equal(since.(time.Time)) {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), memoryCallTimeout)
 	defer cancel()
 	_, err := c.Mux.Call(ctx, to.ID, to.PeerAddr(), SvcStatus, make([]byte, 4))
+	if err != nil {
+		c.silentSince.Store(to.ID, heard)
+	}
 	return err == nil
 }
 
