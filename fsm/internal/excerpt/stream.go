@@ -16,15 +16,25 @@ import (
 // describes one read. isCapture means that the server fills the stream with changes to keys
 // (CHANGES CREATE).
 
-// streamPart collects the excerpt of a stream. It copies groups at once, and entries in build.
+// streamPart plans the excerpt of a stream. It collects only IDs, because the memory for the copy is
+// reserved later, according to the plan.
 type streamPart struct {
-	from, to  *keyspace.Stream
+	from      *keyspace.Stream
 	isCapture bool
 	ids       []keyspace.StreamID
+	groups    map[string]*groupPart
+}
+
+// groupPart plans the excerpt of a consumer group.
+type groupPart struct {
+	from       *keyspace.StreamGroup
+	readers    []*keyspace.StreamConsumer
+	pending    []keyspace.StreamID
+	allPending bool
 }
 
 func ofStream(s *keyspace.Stream, extents []call.Extent, isCapture bool) *Plan {
-	p := &streamPart{from: s, to: &keyspace.Stream{}, isCapture: isCapture}
+	p := &streamPart{from: s, isCapture: isCapture, groups: map[string]*groupPart{}}
 	if s.Len() > 0 {
 		p.ids = append(p.ids, s.TopID())
 	}
@@ -41,9 +51,11 @@ func ofStream(s *keyspace.Stream, extents []call.Extent, isCapture bool) *Plan {
 		if !x.Grouped {
 			p.addAfter(x.After, x.Count)
 		} else if g := s.Group(x.Group); g != nil {
-			p.addGroup(g, fresh[g.Name()])
-			p.addReader(g, &x, all[g.Name()])
+			p.addGroup(g, fresh[g.Name()]).addReader(&x, all[g.Name()])
 		}
+	}
+	for _, g := range p.groups {
+		p.ids = append(p.ids, g.pending...)
 	}
 	slices.SortFunc(p.ids, func(a, b keyspace.StreamID) int { return cmp.Or(cmp.Compare(a.MS, b.MS), cmp.Compare(a.Seq, b.Seq)) })
 	p.ids = slices.Compact(p.ids)
@@ -63,47 +75,66 @@ func (p *streamPart) addAfter(id keyspace.StreamID, count int64) {
 }
 
 // addGroup adds a group with count unread entries, unless it was added before.
-func (p *streamPart) addGroup(g *keyspace.StreamGroup, count int64) {
-	if p.to.Group([]byte(g.Name())) != nil {
-		return
+func (p *streamPart) addGroup(from *keyspace.StreamGroup, count int64) *groupPart {
+	g := p.groups[from.Name()]
+	if g != nil {
+		return g
 	}
-	p.to.CreateGroup([]byte(g.Name()), g.LastID, g.Read)
-	p.addAfter(g.LastID, count)
-	converge.EachUnread(p.from, g, func(id keyspace.StreamID) bool {
-		p.addPending(g, id)
+	g = &groupPart{from: from}
+	p.groups[from.Name()] = g
+	p.addAfter(from.LastID, count)
+	converge.EachUnread(p.from, from, func(id keyspace.StreamID) bool {
+		g.pending = append(g.pending, id)
 		count--
 		return count > 0
 	})
+	return g
 }
 
 // addReader adds the consumer of an extent, and the pending entries that it can get.
-func (p *streamPart) addReader(g *keyspace.StreamGroup, x *call.Extent, count int64) {
-	if x.Claims {
-		g.Each(keyspace.StreamID{}, keyspace.MaxStreamID, nil, func(id keyspace.StreamID, _ *keyspace.StreamPending) bool {
-			p.addPending(g, id)
+func (g *groupPart) addReader(x *call.Extent, count int64) {
+	if x.Claims && !g.allPending {
+		g.allPending = true
+		g.from.Each(keyspace.StreamID{}, keyspace.MaxStreamID, nil, func(id keyspace.StreamID, _ *keyspace.StreamPending) bool {
+			g.pending = append(g.pending, id)
 			return true
 		})
 	}
-	if c := g.Consumer(x.Consumer); c != nil {
-		p.to.ModifyGroup(x.Group).CreateConsumer(x.Consumer, c.Seen)
+	if c := g.from.Consumer(x.Consumer); c != nil {
+		g.readers = append(g.readers, c)
 		c.Each(x.After, func(id keyspace.StreamID) bool {
-			p.addPending(g, id)
+			g.pending = append(g.pending, id)
 			count--
 			return count >= 0
 		})
 	}
 }
 
-func (p *streamPart) addPending(g *keyspace.StreamGroup, id keyspace.StreamID) {
-	pending, to := g.Find(id), p.to.ModifyGroup([]byte(g.Name()))
-	owner := []byte(g.Owner(pending).Name())
-	to.CreateConsumer(owner, 0) // It may exist already.
-	copied := to.Assign(id, to.ModifyConsumer(owner))
-	copied.Time, copied.Count = pending.Time, pending.Count
-	p.ids = append(p.ids, id)
+// copyTo adds the group to a stream.
+func (g *groupPart) copyTo(s *keyspace.Stream) {
+	to := s.CreateGroup([]byte(g.from.Name()), g.from.LastID, g.from.Read)
+	copies := map[*keyspace.StreamConsumer]*keyspace.StreamConsumer{} // A lookup by name copies the name.
+	copyOf := func(c *keyspace.StreamConsumer) *keyspace.StreamConsumer {
+		if copies[c] == nil {
+			copies[c] = to.CreateConsumer([]byte(c.Name()), c.Seen)
+		}
+		return copies[c]
+	}
+	for _, c := range g.readers {
+		copyOf(c)
+	}
+	for _, id := range g.pending {
+		pending := g.from.Find(id)
+		copied := to.Assign(id, copyOf(g.from.Owner(pending)))
+		copied.Time, copied.Count = pending.Time, pending.Count
+	}
 }
 
 func (p *streamPart) build() keyspace.Value {
+	to := &keyspace.Stream{}
+	for _, g := range p.groups { // The stream keeps its groups sorted.
+		g.copyTo(to)
+	}
 	var pairs [][]byte
 	for ids := p.ids; len(ids) > 0; {
 		// Each walk copies a run of consecutive entries. A pending entry may have been deleted.
@@ -114,14 +145,14 @@ func (p *streamPart) build() keyspace.Value {
 			}
 			pairs = pairs[:0]
 			e.Each(func(field, value []byte) { pairs = append(pairs, bytes.Clone(field), bytes.Clone(value)) })
-			p.to.Add(e.ID, pairs, &limits)
+			to.Add(e.ID, pairs, &limits)
 			n++
 			return true
 		})
 		ids = ids[max(n, 1):]
 	}
-	p.to.SetLastID(p.from.LastID())
-	p.to.SetAdded(p.from.Added())
-	p.to.SetMaxDeletedID(p.from.MaxDeletedID())
-	return keyspace.NewStreamValue(p.to)
+	to.SetLastID(p.from.LastID())
+	to.SetAdded(p.from.Added())
+	to.SetMaxDeletedID(p.from.MaxDeletedID())
+	return keyspace.NewStreamValue(to)
 }
