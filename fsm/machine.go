@@ -330,6 +330,7 @@ func (m *Machine) Owned() (*SlotSet, uint64) { return m.owned, m.epoch }
 // blocked clients, hooks and counters.
 func (m *Machine) TakeOver(old *Machine) {
 	m.processState = old.processState
+	m.snapshots = snapshotGuard{spare: old.snapshots.spare} // The open snapshots stay with old.
 	m.receipts.loseAll()
 	old.indexes.Close()
 	m.Waiting.watches, m.Waiting.waiters = old.Waiting.watches, old.Waiting.waiters

@@ -188,3 +188,16 @@ func TestSnapshotDoesNotAllocateForEachSlot(t *testing.T) {
 		t.Errorf("a snapshot without keys makes %.0f allocations", n)
 	}
 }
+
+// TestSnapshotOutlivesItsMachine installs a restored state while a snapshot of the old one is open.
+func TestSnapshotOutlivesItsMachine(t *testing.T) {
+	old, restored := New(plain), &writeBench{m: New(plain)}
+	s := old.BeginSnapshot()
+	restored.m.TakeOver(old)
+	s.Release()
+	restored.unit("SET k v", "", 0)
+	restored.apply(true)
+	if reply := string(restored.units[0].Reply.Buf); reply != "+OK\r\n" {
+		t.Errorf("SET replied %q", reply)
+	}
+}
