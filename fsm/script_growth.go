@@ -1,10 +1,5 @@
 package fsm
 
-import (
-	"cmp"
-	"sync"
-)
-
 // This file makes room in the process for a running script. Nobody can reserve its memory in advance,
 // because its needs are unknown, and its limit is a share of what the primary had free at its start.
 // Since then, or on this replica, a snapshot or another script may have taken that memory.
@@ -12,8 +7,8 @@ import (
 // A script that runs on one node ends if the memory is gone. A logged script must continue, so it
 // takes the memory from snapshots, and keeps other work away from it.
 //
-// Reserving its limit for every script would be simpler, but the small scripts of a job queue would then
-// occupy half of the free memory.
+// Reserving the limit of each script would be simpler, but other commands would then be refused
+// although they fit.
 
 // largeScriptShare is the part of its limit from which a logged script counts as large.
 const largeScriptShare = 8
@@ -37,28 +32,46 @@ func (h *scriptHost) mustRun() bool { return h.script.Logged && h.read.m.Scripti
 
 // makeRoom frees memory if the process lacks that many bytes for the script.
 func (h *scriptHost) makeRoom(bytes int64) {
-	m, call := h.read.m, &h.script
+	m := h.read.m
 	if h.mustRun() {
-		if call.Returned == nil && m.scriptRoom != nil {
-			if room := m.scriptRoom(); bytes > room/largeScriptShare {
-				call.Returned = m.beginLargeScript(cmp.Or(call.Live, call.Bytes, room))
-			}
+		if h.large == nil && m.scriptRoom != nil && bytes > m.scriptRoom()/largeScriptShare {
+			h.large = m.beginLargeScript()
+			h.script.Returned = h.large.end
+		}
+		if h.large != nil {
+			h.large.claim(bytes)
 		}
 		m.snapshots.yield(bytes)
 	}
 	m.collectIfShort(bytes)
 }
 
-// beginLargeScript waits until no other shard runs a large logged script, and claims the memory for one
-// that may hold limit bytes. The caller must call end at least once.
-func (m *Machine) beginLargeScript(limit int64) (end func()) {
+// A largeScript is the one logged script of a node that holds much memory.
+type largeScript struct {
+	m       *Machine // Nil after the end.
+	release func()   // It ends the claim, if there is one.
+}
+
+// beginLargeScript waits until no other shard runs a large logged script. The caller must call end.
+func (m *Machine) beginLargeScript() *largeScript {
 	m.running.LargeLogged.Lock()
-	if m.claim == nil {
-		return sync.OnceFunc(m.running.LargeLogged.Unlock)
+	return &largeScript{m: m, release: func() {}}
+}
+
+// claim keeps other work from reserving the bytes that the script may allocate next. It replaces the
+// earlier claim.
+func (s *largeScript) claim(bytes int64) {
+	if s.m != nil && s.m.claim != nil {
+		s.release()
+		s.release = s.m.claim(bytes)
 	}
-	release := m.claim(2 * limit)
-	return sync.OnceFunc(func() {
-		release()
-		m.running.LargeLogged.Unlock()
-	})
+}
+
+// end may be called more than once.
+func (s *largeScript) end() {
+	if s.m != nil {
+		s.release()
+		s.m.running.LargeLogged.Unlock()
+		s.m = nil
+	}
 }

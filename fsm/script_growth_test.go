@@ -49,7 +49,7 @@ func TestScriptMakesRoom(t *testing.T) {
 	if got := string(p.apply(0, p.script("redis.call('incr', 'n') "+growingScript, "0"))); got != ":1000000\r\n" {
 		t.Fatalf("the large script replied %q", got)
 	}
-	if f.mostCollected < 8<<20 || f.mostClaimed == 0 || f.claimed != 0 {
+	if f.mostCollected < 8<<20 || f.mostClaimed == 0 || f.mostClaimed > f.mostCollected || f.claimed != 0 {
 		t.Errorf("the meter after the large script: %+v", *f)
 	}
 	if p.follower.ks.RetainsFlushed() {

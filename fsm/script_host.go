@@ -37,6 +37,7 @@ type scriptHost struct {
 	owed       int64 // the call.Env.Work of the previous command
 	micros     int64 // what TIME replies; 0 until the script calls it
 	script     script.Call
+	large      *largeScript // Set once a logged script holds much memory.
 
 	// Of the command that is about to run.
 	cmd     *Command
@@ -63,8 +64,8 @@ const keepScriptReply = 4 << 10
 
 // free keeps the host for another run. Nobody may know it any more.
 func (h *scriptHost) free() {
-	if h.script.Returned != nil { // A panic may have skipped it.
-		h.script.Returned()
+	if h.large != nil {
+		h.large.end() // A panic may have skipped Call.Returned.
 	}
 	hosts := &h.read.m.Scripting.hosts
 	*h = scriptHost{reply: resp.Writer{Buf: h.reply.Buf[:0], Room: h.reply.Room}}
