@@ -95,10 +95,15 @@ func (e *slotEffects) add(slot uint16, db int, args [][]byte) {
 		size += len(a)
 	}
 	from := len(e.text)
-	if size <= largestDelta {
+	if e.takes(size) {
 		e.text = pieces.AppendCommand(e.text, db, args...)
 	}
 	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text)})
+}
+
+// takes reports whether an effect of that size is within the limits of largestDelta.
+func (e *slotEffects) takes(size int) bool {
+	return size <= largestDelta && len(e.text)+size <= 2*largestDelta
 }
 
 // noteWhole records the entire current state of a key as an effect.
@@ -107,7 +112,7 @@ func (r Region) noteWhole(db int, key []byte) {
 	if !r.stamps(db, slot, key) {
 		return
 	}
-	if e := r.m.ks.DB(db).Find(slot, key); e != nil && e.MemUsage() > largestDelta {
+	if e := r.m.ks.DB(db).Find(slot, key); e != nil && !r.m.region.effects.takes(e.MemUsage()) {
 		r.m.region.effects.all = append(r.m.region.effects.all, slotEffect{slot: slot})
 		return
 	}

@@ -422,3 +422,14 @@ func TestForeignPieces(t *testing.T) {
 		}
 	}
 }
+
+// TestEffectsOfEntryAreBounded checks that effects which no delta can carry are not collected.
+func TestEffectsOfEntryAreBounded(t *testing.T) {
+	var e slotEffects
+	for slot := range uint16(10) {
+		e.add(slot, 0, [][]byte{make([]byte, largestDelta/2)})
+	}
+	if last := e.all[len(e.all)-1]; len(e.all) != 10 || last.from != last.to || len(e.text) > 2*largestDelta {
+		t.Errorf("%d effects take %d bytes, and the last is %+v", len(e.all), len(e.text), last)
+	}
+}
