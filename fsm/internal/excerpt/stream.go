@@ -21,7 +21,7 @@ import (
 type streamPart struct {
 	from      *keyspace.Stream
 	isCapture bool
-	ids       []keyspace.StreamID
+	ids       idSet
 	groups    map[string]*groupPart
 }
 
@@ -29,14 +29,14 @@ type streamPart struct {
 type groupPart struct {
 	from       *keyspace.StreamGroup
 	readers    []*keyspace.StreamConsumer
-	pending    []keyspace.StreamID
+	pending    idSet
 	allPending bool
 }
 
 func ofStream(s *keyspace.Stream, extents []call.Extent, isCapture bool) *Plan {
 	p := &streamPart{from: s, isCapture: isCapture, groups: map[string]*groupPart{}}
 	if s.Len() > 0 {
-		p.ids = append(p.ids, s.TopID())
+		p.ids.add(s.TopID())
 	}
 	// The readers of a group affect each other, so each may get as far as all of them together.
 	all, fresh := map[string]int64{}, map[string]int64{}
@@ -55,11 +55,28 @@ func ofStream(s *keyspace.Stream, extents []call.Extent, isCapture bool) *Plan {
 		}
 	}
 	for _, g := range p.groups {
-		p.ids = append(p.ids, g.pending...)
+		p.ids = append(p.ids, g.pending.sorted()...)
 	}
-	slices.SortFunc(p.ids, func(a, b keyspace.StreamID) int { return cmp.Or(cmp.Compare(a.MS, b.MS), cmp.Compare(a.Seq, b.Seq)) })
-	p.ids = slices.Compact(p.ids)
-	return &Plan{len(p.ids), max(s.Len()-len(p.ids), 0), p.build}
+	count := len(p.ids.sorted())
+	return &Plan{count, max(s.Len()-count, 0), p.build}
+}
+
+// An idSet collects IDs. Many extents may reach the same ones, so it removes duplicates before it grows.
+type idSet []keyspace.StreamID
+
+func (s *idSet) add(id keyspace.StreamID) {
+	if len(*s) == cap(*s) {
+		distinct := s.sorted()
+		*s = slices.Grow(distinct, len(distinct))
+	}
+	*s = append(*s, id)
+}
+
+// sorted removes the duplicates, and returns the IDs in order.
+func (s *idSet) sorted() []keyspace.StreamID {
+	slices.SortFunc(*s, func(a, b keyspace.StreamID) int { return cmp.Or(cmp.Compare(a.MS, b.MS), cmp.Compare(a.Seq, b.Seq)) })
+	*s = slices.Compact(*s)
+	return *s
 }
 
 // addAfter adds the entry with an ID, and count entries after it.
@@ -68,7 +85,7 @@ func (p *streamPart) addAfter(id keyspace.StreamID, count int64) {
 		p.addAfter(keyspace.StreamID{}, count) // The reader may have to start again.
 	}
 	p.from.Walk(id, keyspace.MaxStreamID, false, func(e *keyspace.StreamEntry) bool {
-		p.ids = append(p.ids, e.ID)
+		p.ids.add(e.ID)
 		count--
 		return count >= 0
 	})
@@ -84,7 +101,7 @@ func (p *streamPart) addGroup(from *keyspace.StreamGroup, count int64) *groupPar
 	p.groups[from.Name()] = g
 	p.addAfter(from.LastID, count)
 	converge.EachUnread(p.from, from, func(id keyspace.StreamID) bool {
-		g.pending = append(g.pending, id)
+		g.pending.add(id)
 		count--
 		return count > 0
 	})
@@ -96,14 +113,14 @@ func (g *groupPart) addReader(x *call.Extent, count int64) {
 	if x.Claims && !g.allPending {
 		g.allPending = true
 		g.from.Each(keyspace.StreamID{}, keyspace.MaxStreamID, nil, func(id keyspace.StreamID, _ *keyspace.StreamPending) bool {
-			g.pending = append(g.pending, id)
+			g.pending.add(id)
 			return true
 		})
 	}
 	if c := g.from.Consumer(x.Consumer); c != nil {
 		g.readers = append(g.readers, c)
 		c.Each(x.After, func(id keyspace.StreamID) bool {
-			g.pending = append(g.pending, id)
+			g.pending.add(id)
 			count--
 			return count >= 0
 		})
@@ -136,7 +153,7 @@ func (p *streamPart) build() keyspace.Value {
 		g.copyTo(to)
 	}
 	var pairs [][]byte
-	for ids := p.ids; len(ids) > 0; {
+	for ids := p.ids.sorted(); len(ids) > 0; {
 		// Each walk copies a run of consecutive entries. A pending entry may have been deleted.
 		n := 0
 		p.from.Walk(ids[0], keyspace.MaxStreamID, false, func(e *keyspace.StreamEntry) bool {

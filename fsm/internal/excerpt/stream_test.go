@@ -3,17 +3,18 @@ package excerpt
 import (
 	"bytes"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// TestLongNamesAreCopiedOnce checks that the memory for an excerpt does not grow with the product
-// of its pending entries and the length of their group's and consumer's names.
-func TestLongNamesAreCopiedOnce(t *testing.T) {
+// TestStreamExcerptMemory checks that the memory for an excerpt does not grow with the product of
+// its pending entries and the length of names, or the number of extents.
+func TestStreamExcerptMemory(t *testing.T) {
 	const pending = 1000
-	name, s := bytes.Repeat([]byte("n"), 64<<10), &keyspace.Stream{}
+	name, s := bytes.Repeat([]byte("n"), 4<<10), &keyspace.Stream{}
 	g := s.CreateGroup(name, keyspace.StreamID{MS: pending}, pending)
 	owner := g.CreateConsumer(name, 1)
 	for ms := range uint64(pending) {
@@ -24,7 +25,7 @@ func TestLongNamesAreCopiedOnce(t *testing.T) {
 
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	v := Of(new(keyspace.NewStreamValue(s)), []call.Extent{extent}, false).Build()
+	v := Of(new(keyspace.NewStreamValue(s)), slices.Repeat([]call.Extent{extent}, 200), false).Build()
 	runtime.ReadMemStats(&after)
 
 	if got := v.Stream().Group(name).Find(keyspace.StreamID{MS: pending}); got == nil {
