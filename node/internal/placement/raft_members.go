@@ -66,9 +66,7 @@ func NewPlacement(n core.MapWriter, replicas *core.Replicas, leaders *core.Leade
 func (p *Placement) RegisterServices() {
 	p.n.Mux.Handle(core.SvcRedundancy, p.serveRedundancy)
 	p.offerRegrouping()
-	if !p.n.ClusterMode() {
-		p.offerSnapshots()
-	}
+	p.offerSnapshots()
 }
 
 // A group's leader moves the Raft configuration towards the slot map one step at a time. Any later

@@ -13,7 +13,7 @@ import (
 // snapshots that log compaction needs. This file serves the requests with which it downloads them
 // from a data node instead. store/witness_snapshot.go decides when. A halted replica uses them too.
 
-// offerSnapshots registers the services through which witnesses fetch snapshots.
+// offerSnapshots registers the services through which witnesses and halted replicas fetch snapshots.
 func (p *Placement) offerSnapshots() {
 	p.n.Mux.Handle(core.SvcNewestSnapshot, func(context.Context, string, []byte) ([]byte, error) {
 		g := p.n.Groups()[core.PlainGroup]

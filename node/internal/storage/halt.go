@@ -96,13 +96,14 @@ func (h *Halts) Await(group uint32, files *store.Files) (*deathwatch.Watch, erro
 	}
 	ctx, cancel := h.n.StopContext()
 	defer cancel()
-	for !h.release(group, w) {
-		pause := haltPoll
-		if err := h.seekRemedy(ctx, group, w, files); err != nil && ctx.Err() == nil {
-			h.n.Log.Warn("cannot copy a snapshot for a halted shard yet", "group", group, "error", err)
-			pause *= 20
+	for nextCopy := time.Now(); !h.release(group, w); {
+		if h.retryWithMoreMemory(group, w); !time.Now().Before(nextCopy) {
+			if err := h.copySnapshot(ctx, group, w, files); err != nil && ctx.Err() == nil {
+				h.n.Log.Warn("cannot copy a snapshot for a halted shard yet", "group", group, "error", err)
+				nextCopy = time.Now().Add(20 * haltPoll)
+			}
 		}
-		if !h.n.Sleep(ctx, pause) {
+		if !h.n.Sleep(ctx, haltPoll) {
 			return nil, core.ErrStopping
 		} else if h.yields(group, w) {
 			return nil, ErrPaused
@@ -156,15 +157,19 @@ func (h *Halts) release(group uint32, w *waiting) bool {
 	return true
 }
 
-// seekRemedy ends a halt if the process has more memory now, or another replica has applied the entry.
-func (h *Halts) seekRemedy(ctx context.Context, group uint32, w *waiting, files *store.Files) error {
+// retryWithMoreMemory ends a halt if the process has more memory now.
+func (h *Halts) retryWithMoreMemory(group uint32, w *waiting) {
 	halt, halted := w.watch.Halted()
-	if !halted {
-		return nil
-	}
-	if limit, _ := headroom.Limit(); limit > halt.Limit {
+	if limit, _ := headroom.Limit(); halted && limit > halt.Limit {
 		h.n.Log.Warn("the memory limit has risen: trying the entry of a halted shard again", "group", group)
 		w.watch.Release()
+	}
+}
+
+// copySnapshot ends a halt if another replica has applied the entry.
+func (h *Halts) copySnapshot(ctx context.Context, group uint32, w *waiting, files *store.Files) error {
+	halt, halted := w.watch.Halted()
+	if !halted {
 		return nil
 	}
 	for _, id := range h.others(group, w) {

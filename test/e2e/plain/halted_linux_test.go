@@ -28,6 +28,10 @@ type mortalNodes struct {
 }
 
 func startMortal(t *testing.T, count int, args ...string) mortalNodes {
+	return startMortalAs(t, harness.Quorate{Plain: count > 1}, count, args...)
+}
+
+func startMortalAs(t *testing.T, kind harness.Quorate, count int, args ...string) mortalNodes {
 	n := mortalNodes{t: t, limits: t.TempDir()}
 	script := []byte("#!/bin/sh -e\n")
 	for i := range count {
@@ -36,7 +40,7 @@ func startMortal(t *testing.T, count int, args ...string) mortalNodes {
 	}
 	wrapper := filepath.Join(n.limits, "quorate")
 	e2e.Must(t, os.WriteFile(wrapper, fmt.Appendf(script, "exec '%s' \"$@\"\n", e2e.FaultBinary(t)), 0o700))
-	n.Cluster = harness.New(t, harness.Options{Kind: harness.Quorate{Plain: count > 1}, Nodes: count, Loopback: true, Binary: wrapper,
+	n.Cluster = harness.New(t, harness.Options{Kind: kind, Nodes: count, Loopback: true, Binary: wrapper,
 		Env: []string{"QUORATE_FAULT_BUDGET=1", "GOMAXPROCS=2"}, Args: append(args, "--enable-debug-command", "yes")})
 	return n
 }
@@ -162,6 +166,19 @@ func TestHaltedReplicasCopySnapshot(t *testing.T) {
 	n.awaitHalt()
 	n.restart(1, false)
 	n.await(0, "hog", "GET", "k")
+	n.awaitEqual()
+}
+
+func TestHaltedReplicasCopySnapshotInClusterMode(t *testing.T) {
+	t.Parallel()
+	n := startMortalAs(t, harness.Quorate{}, 3)
+	for node := range n.Len() { // All but the primary reply MOVED.
+		conn := e2e.DialNode(t, n.Cluster, node)
+		conn.Send("EVAL", hog, "1", "k")
+		e2e.Must(t, conn.Flush())
+	}
+	n.awaitHalt()
+	n.restart(1, false)
 	n.awaitEqual()
 }
 
