@@ -58,6 +58,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if m.region.state != nil {
 		Region{m}.listen()
 	}
+	m.Captures().limitEntry(h.CaptureRoom)
 	m.endStep() // A higher feature level may have given the shard authority over leases.
 	if !(Region{m}).KeepsExpired() {
 		m.expireDue(h.Expire)

@@ -61,6 +61,7 @@ type streamWriter struct {
 
 	stream     *keyspace.Stream // Nil until the first entry.
 	ms         uint64           // The lowest time for the next ID.
+	keep       int64            // The size to which the stream is trimmed.
 	written    int64
 	afterReset bool // The last entry is a reset that no reader has seen yet.
 }
@@ -81,6 +82,7 @@ func (w *streamWriter) write(it *capture.Item) bool {
 	if w.stream == nil {
 		m.ks.Modify(sc.DB, sc.slot, w.entry)
 		w.stream = w.entry.Stream()
+		w.keep = w.trimSize(sc, w.stream.EntryBytes())
 	}
 	for op, pairs := range w.decoder.Entries(it.Changes) {
 		if op == capture.Reset && w.afterReset {
@@ -107,7 +109,7 @@ func (w *streamWriter) close() {
 	if w.stream == nil {
 		return
 	}
-	if w.stream.TrimToSize(sc.Keep) && m.region.state.Has() {
+	if w.stream.TrimToSize(w.keep) && m.region.state.Has() {
 		length := strconv.AppendInt(nil, int64(w.stream.Len()), 10)
 		Region{m}.note(sc.DB, sc.key, []byte("XTRIM"), sc.key, []byte("MAXLEN"), length)
 	}

@@ -203,7 +203,7 @@ func (c Captures) record() {
 		sc.outbox.Add(c.m.chain, changes)
 		// End the entry after this operation, so that the primary can delay the remaining writes.
 		// This uses the mechanism that ends an entry for blocked clients (wait_awaited.go).
-		if !wasHigh && backlog.High() && c.m.awaited.hashes != nil && c.m.runs.Has(rules.BacklogStops) {
+		if (!wasHigh && backlog.High() || c.halfSpent()) && c.m.awaited.hashes != nil && c.m.runs.Has(rules.BacklogStops) {
 			c.m.awaited.changed = true
 		}
 		// A capture is inactive until all shards record for it. Nothing is delivered before that,
@@ -245,6 +245,11 @@ func (c Captures) encode(i int) []byte {
 			}
 		} else if k.before != nil {
 			change.State = k.before.Within(limit)
+		}
+		if size := len(change.State.Value); size > 0 {
+			if c.m.collectIfShort(0); !c.affords(len(s.encoded) + size) {
+				change.State = change.State.Within(0)
+			}
 		}
 		if s.encoded = change.Append(s.encoded); len(s.encoded) > maxItemBytes {
 			return capture.ResetItem(capture.Oversize)

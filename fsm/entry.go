@@ -51,6 +51,11 @@ type Header struct {
 	// Term, unless it is 0, is the only Raft term in which the entry has an effect. It requires
 	// rules.Tickets. See Effective.
 	Term uint64
+
+	// CaptureRoom, unless it is 0, is how many bytes change captures may add with values
+	// (capture_memory.go). It requires rules.CountedMemory. It is in the header because keys expire
+	// before the entry's operations run.
+	CaptureRoom int64
 }
 
 // ErrEntry is returned for an entry that this binary can't understand. The node
@@ -80,8 +85,11 @@ func AppendHeader(dst []byte, h Header) []byte {
 	dst = append(dst, ' ')
 	dst = strconv.AppendUint(dst, h.Applied, 10)
 	dst = append(dst, ' ')
-	if dst = strconv.AppendUint(dst, h.Chain, 16); h.Term != 0 {
+	if dst = strconv.AppendUint(dst, h.Chain, 16); h.Term != 0 || h.CaptureRoom != 0 {
 		dst = strconv.AppendUint(append(dst, ' '), h.Term, 10)
+	}
+	if h.CaptureRoom != 0 {
+		dst = strconv.AppendInt(append(dst, ' '), h.CaptureRoom, 10)
 	}
 	return append(dst, '\r', '\n')
 }
@@ -233,7 +241,10 @@ func ParseHeader(data []byte) (h Header, rest []byte, err error) {
 	if h.Applied, h.Chain = next(10), next(16); len(fields) > 0 && h.Rules.Has(rules.Tickets) {
 		h.Term = next(10)
 	}
-	if err == nil && (len(fields) > 0 || h.Time < 0 || h.Expire < 0 || h.Rules < rules.First) {
+	if len(fields) > 0 && h.Rules.Has(rules.CountedMemory) {
+		h.CaptureRoom = int64(next(10))
+	}
+	if err == nil && (len(fields) > 0 || h.Time < 0 || h.CaptureRoom < 0 || h.Expire < 0 || h.Rules < rules.First) {
 		err = fmt.Errorf("%w: header %.120q", ErrEntry, line)
 	}
 	return h, rest, err

@@ -85,7 +85,7 @@ func (m *Machine) expireDue(budget int) {
 	// moved out of the way in the expiry index. That must not use the budget, because replicas
 	// would diverge: one that was restored from a snapshot has nothing parked yet.
 	foreign := func(slot uint16) bool { return m.runs.Has(rules.OwnerExpires) && !m.serves(int(slot)) }
-	for budget > 0 {
+	for budget > 0 && !m.Captures().halfSpent() {
 		db, slot, key, ok := m.ks.NextExpired(m.now)
 		if !ok {
 			break
@@ -98,7 +98,7 @@ func (m *Machine) expireDue(budget int) {
 		m.endStep()
 		budget--
 	}
-	for budget > 0 {
+	for budget > 0 && !m.Captures().halfSpent() {
 		at, db, slot, key, ok := m.ks.NextTimed()
 		if !ok || at > m.now {
 			return

@@ -92,6 +92,7 @@ type entryState struct {
 	failure error // Why this replica could not apply the entry.
 
 	previousClock uint64 // The origin of the previous entry's lease clock reading, or zero.
+	captureRoom   captureRoom
 
 	// The primary puts these decisions into the entry as internal commands.
 	deny           int64         // If not zero, commands that need memory fail above this usage.

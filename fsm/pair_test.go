@@ -62,6 +62,7 @@ type pair struct {
 	index            uint64
 	proto            int
 	level            rules.Level // of the entries
+	captureRoom      int64       // Header.CaptureRoom of the entries.
 }
 
 // scriptTime is the time at which pairs begin, Unix ms.
@@ -125,7 +126,8 @@ func (p *pair) apply(expire int, ops ...Op) []byte {
 	p.index++
 	p.events = [2][]string{}
 	u := &Unit{Ops: ops, Reply: &resp.Writer{Proto: p.proto}}
-	h := Header{Rules: p.level, Time: p.now, Seed: p.index * 0x9e3779b97f4a7c15, Origin: 1, Seq: p.index, Expire: expire}
+	h := Header{Rules: p.level, Time: p.now, Seed: p.index * 0x9e3779b97f4a7c15, Origin: 1, Seq: p.index, Expire: expire,
+		CaptureRoom: p.captureRoom}
 	data, _ := AppendUnit(AppendHeader(nil, h), u, 0, p.now, p.index-1)
 	if err := p.leader.Apply(p.index, data, []*Unit{u}); err != nil {
 		p.t.Fatalf("leader: %v", err)

@@ -436,7 +436,7 @@ const (
 	LiveScriptMemory Level = 9
 
 	// CountedMemory compares more with the allowance of an entry, such as parsed JSON documents and
-	// the rows that reads of scripts collect.
+	// the rows that reads of scripts collect. It also limits what change captures add in an entry.
 	CountedMemory Level = 9
 )
 

@@ -134,7 +134,10 @@ func (g *Group) runnable(reqs []*request) []*request {
 		t.high = nil
 		return reqs
 	}
-	g.View(func(m *fsm.Machine) { reqs = t.filter(reqs, m.Captures().Backlogs(), g.flight.captured.Load()) })
+	g.View(func(m *fsm.Machine) {
+		reqs = t.filter(reqs, m.Captures().Backlogs(), g.flight.captured.Load())
+		g.guardCaptures(reqs)
+	})
 	if len(t.delayed) > 0 {
 		t.lastDelay.Store(monotonic.Now())
 		t.poll = time.AfterFunc(backlogPoll, g.Participant.lookAgain)

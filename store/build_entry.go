@@ -189,6 +189,9 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 		s.head.Term = g.termFor(reqs, serving)
 		s.serving = s.head.Term == serving
 	}
+	if level.Has(rules.CountedMemory) {
+		s.head.CaptureRoom = g.captureRoom(reqs)
+	}
 	g.breakExpired(reqs, now)
 	if exact {
 		s.limits, s.alone = g.Eviction.makeRoom(reqs, now)

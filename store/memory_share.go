@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
@@ -44,6 +45,32 @@ func (s *shardState) allowance(reqs []*request) int64 {
 // after it fail. The caller holds the shard's lock.
 func (s *shardState) growthLimit(reqs []*request) int64 {
 	return min(headroom.Growth(), s.allowance(reqs)+leastShare)
+}
+
+// captureRoom returns the fsm.Header.CaptureRoom for an entry. The caller holds the shard's lock.
+func (s *shardState) captureRoom(reqs []*request) int64 {
+	switch {
+	case len(s.machine.Captures().Definitions()) == 0:
+		return 0
+	case headroom.Low(0) && headroom.InReserve():
+		return fsm.NoCaptureRoom
+	}
+	return max(s.allowance(reqs), headroom.Allowance()/4)
+}
+
+// guardCaptures marks the requests that may use much of the captureRoom, so that their entry can end
+// early. The caller holds the shard's lock.
+func (s *shardState) guardCaptures(reqs []*request) {
+	const unguardedShare = 8 // Several entries can be in flight.
+	room := s.captureRoom(reqs) / unguardedShare
+	if room == 0 {
+		return
+	}
+	for _, q := range reqs {
+		growth := s.machine.Captures().Growth(q.unit.Ops[q.from:])
+		room -= growth
+		q.mayFill = q.mayFill || growth > 0 && room < 0
+	}
 }
 
 func (s *shardState) largestDemand(reqs []*request) (bytes int64) {

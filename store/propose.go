@@ -29,7 +29,7 @@ type request struct {
 
 	// For captures; see backlog.go.
 	delayed  bool  // it has waited for a backlog
-	mayFill  bool  // its entry may fill a backlog
+	mayFill  bool  // its entry may fill a backlog, or the memory for captures
 	captured int64 // estimated bytes that it adds to one
 
 	number   uint64         // order of arrival while some keys are locked, or 0

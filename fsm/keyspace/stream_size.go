@@ -3,6 +3,9 @@ package keyspace
 // This file limits a stream by bytes instead of entries, for the streams to which change capture
 // appends (CHANGES CREATE). A stream stores consecutive entries together in a "node".
 
+// EntryBytes returns the size that TrimToSize limits.
+func (s *Stream) EntryBytes() int64 { return int64(s.bytes) }
+
 // TrimToSize removes the oldest nodes while the entries take more than maxBytes, and reports whether
 // it removed any. The last removed entry becomes the MaxDeletedID. The last node stays if it holds
 // one entry or is of ordinary size, so that readers can receive even a value larger than maxBytes.

@@ -159,6 +159,18 @@ func TestMemoryLimitCountsEffects(t *testing.T) {
 	n.survives("SET", "k", "v")
 }
 
+// TestMemoryLimitCountsCaptures sends short commands that each record a large value four times.
+func TestMemoryLimitCountsCaptures(t *testing.T) {
+	n := startLimitedNodes(t, 3)
+	n.pipeline(200, "SETRANGE doc:{i} 200000 x")
+	n.pipeline(4, "CHANGES CREATE c{i} PREFIX doc: VALUES 256kb")
+	n.pipeline(1000, "SETRANGE doc:1 0 {i}")
+	n.pipeline(200, "PEXPIRE doc:{i} 1")
+	n.pipeline(200, "DEL doc:{i}")
+	n.pipeline(4, "CHANGES DROP c{i}")
+	n.survives("GET", "k")
+}
+
 func TestMemoryLimitCountsClients(t *testing.T) {
 	n, value := startLimited(t), strings.Repeat("x", 10_000)
 	var clients sync.WaitGroup
