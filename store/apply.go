@@ -25,6 +25,7 @@ type groupFSM struct{ g *Group }
 
 // Apply implements raft.FSM.
 func (f groupFSM) Apply(l *raft.Log) any {
+	f.g.awaitEarlierShards()
 	watch, replayTo := f.g.opt.Watch, f.g.Startup.replayTo
 	watch.Begin(l.Index, l.Index <= replayTo)
 	applied, err := f.g.applyEntry(l)
@@ -85,6 +86,7 @@ func (g *Group) applyEntry(l *raft.Log) (applied bool, err error) {
 	g.gate.note(g.machine)
 	g.publish()
 	g.Eviction.account(g.machine)
+	g.order.noteApplied(g.machine.Now(), g.machine.Keyspace().Used())
 	g.Participant.applied(g.machine)
 	if b != nil {
 		b.applied = true

@@ -209,6 +209,7 @@ type Group struct {
 	notified     atomic.Uint64 // the index in the last call of Learn
 	sizeEstimate sizeEstimate
 	lastContacts lastContacts
+	order        replayOrder
 }
 
 // OpenGroup starts a replica of a shard.
@@ -254,7 +255,11 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	o.Replica.OnLeader = g.onLeader
 	o.Replica.OnFollower = g.onFollower
 	// NewRaft restores the newest snapshot through g before it returns.
+	replaying.Store(g, nil)
 	r, err := OpenReplica(o.Replica)
+	if err != nil || g.restoreErr != nil {
+		replaying.Delete(g)
+	}
 	if g.restoreErr != nil {
 		// The library's own error omits the cause.
 		return nil, fmt.Errorf("cannot read the newest snapshot: %w", g.restoreErr)
@@ -303,6 +308,7 @@ func (g *Group) Close() error {
 	g.endScripts()
 	close(g.stopped)
 	neighbors.Delete(g.Replica)
+	replaying.Delete(g)
 	g.closeErr = g.Replica.Close()
 	g.wg.Wait()
 	g.opt.Watch.Close()

@@ -7,9 +7,10 @@ import (
 	"github.com/quorate/quorate/internal/headroom"
 )
 
-// At a restart, each shard passes through every size that it has had since its snapshot, and shards
-// do not wait for each other. Memory that one has freed and another has taken, as in resharding, is
-// then needed twice. A shard that has shrunk therefore takes a snapshot early.
+// At a restart, each shard passes through every size that it has had since its snapshot. Shards replay
+// their logs in the order of time (replay_order.go), but load their snapshots at once. Memory that one
+// has freed and another has taken, as in resharding, may then be needed twice. A shard that has shrunk
+// therefore takes a snapshot early.
 //
 // Charging each shard for its peak would also cover a crash before that snapshot is complete, but a
 // full node would then keep refusing writes after a deletion.

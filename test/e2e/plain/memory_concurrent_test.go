@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -76,4 +77,32 @@ func TestReadsOfManyKeysTakeTurns(t *testing.T) {
 	if refused := n.together(30, func(int) (int, []string) { return 0, mget }); refused > 0 {
 		t.Errorf("%d reads were refused", refused)
 	}
+}
+
+// TestMemoryLimitWhileCatchingUp stops a node while one queue is drained and another is filled. It has
+// the memory for only one of them.
+func TestMemoryLimitWhileCatchingUp(t *testing.T) {
+	c, _ := harness.NewLimited(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3,
+		Args: []string{"--quorate-initial-groups", "3"}}, 256)
+	n, job := limitedNode{Cluster: c, t: t}, strings.Repeat("j", 10_000)
+	fill := func(queue string) {
+		for range 150 {
+			if n.pipeline(100, "RPUSH "+queue+" "+job) > 0 {
+				t.Fatalf("queue %s does not fit", queue)
+			}
+		}
+	}
+	fill("a")
+	e2e.Must(t, c.Kill(2))
+	n.pipeline(150, "LPOP a 100")
+	fill("b") // It is in another shard.
+	e2e.Must(t, c.Restart(2))
+	e2e.Eventually(t, "the node has caught up", func() error {
+		e2e.Must(t, c.Node(2).Crashed())
+		if complete, err := e2e.InfoOf(c.Addr(0), "quorate", "cluster_complete"); complete != "yes" {
+			return errors.Join(errors.New(complete), err)
+		}
+		return nil
+	})
+	e2e.AwaitDigest(t, e2e.Digest(t, c.Addr(0)), c.Addrs()...)
 }
