@@ -171,7 +171,7 @@ func TestHaltedReplicasCopySnapshot(t *testing.T) {
 
 func TestHaltedReplicasCopySnapshotInClusterMode(t *testing.T) {
 	t.Parallel()
-	n := startMortalAs(t, harness.Quorate{}, 3)
+	n := startMortalAs(t, harness.Quorate{Cluster: true}, 3)
 	for node := range n.Len() { // All but the primary reply MOVED.
 		conn := e2e.DialNode(t, n.Cluster, node)
 		conn.Send("EVAL", hog, "1", "k")

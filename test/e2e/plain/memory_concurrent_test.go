@@ -83,7 +83,7 @@ func TestReadsOfManyKeysTakeTurns(t *testing.T) {
 // the memory for only one of them.
 func TestMemoryLimitWhileCatchingUp(t *testing.T) {
 	c, _ := harness.NewLimited(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3,
-		Args: []string{"--quorate-initial-groups", "3"}}, 256)
+		Args: []string{"--quorate-initial-groups", "3", "--enable-debug-command", "yes"}}, 256)
 	n, job := limitedNode{Cluster: c, t: t}, strings.Repeat("j", 10_000)
 	fill := func(queue string) {
 		for range 150 {
