@@ -186,13 +186,26 @@ func (h callHost) KeyRequester(logged bool) func(key []byte) bool {
 	return func(key []byte) bool {
 		switch {
 		case m.KeyLoans.here(db, key, false):
-		case wanted != nil && len(wanted.keys) <= maxWanted:
+		case wanted != nil && len(wanted.keys) <= maxWanted && h.mayRequest(wanted, key):
 			wanted.add(db, bytes.Clone(key), Use{})
 		default:
 			return false
 		}
 		return true
 	}
+}
+
+// mayRequest reports whether there is memory for requesting another key. If not, the next attempt gets
+// the keys so far, and its node refuses it if it lacks the memory for them.
+func (h callHost) mayRequest(w *wantedKeys, key []byte) bool {
+	const unchecked, perKey, nameCopies = 1 << 20, 256, 4
+	if w.bytes += perKey + nameCopies*int64(len(key)); w.bytes > max(w.granted, unchecked) && len(w.keys) > 0 {
+		if !h.MayHold(2*w.bytes, 2*w.bytes) {
+			return false
+		}
+		w.granted = 2 * w.bytes
+	}
+	return true
 }
 
 // callRegions implements call.Regions.

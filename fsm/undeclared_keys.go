@@ -36,6 +36,8 @@ type wantedKeys struct {
 	flushes   bool       // The script calls FLUSHALL, FLUSHDB or SWAPDB; see script_flush.go.
 	memory    bool       // A write has exceeded the memory budget of its entry.
 
+	bytes, granted int64 // The memory for the keys, and how much is known to fit; see mayRequest.
+
 	// queriesOnly is set if all keys are available. Only calls of PUBSUB and COMMAND are collected
 	// then; see script_queries.go.
 	queriesOnly bool

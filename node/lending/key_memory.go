@@ -31,9 +31,10 @@ func (c keyCost) of(keys []fsm.NeededKey) int64 {
 	return bytes
 }
 
-// atMost bounds the cost of an operation without finding its keys.
+// atMost bounds the cost of an operation's arguments, and of the keys that earlier attempts have
+// requested, without finding the distinct keys.
 func (c keyCost) atMost(op *fsm.Op) int64 {
-	bytes := c.bytes * int64(len(op.Args))
+	bytes := c.bytes*int64(len(op.Args)) + c.of(op.Also)
 	for _, arg := range op.Args {
 		bytes += c.nameCopies * int64(len(arg))
 	}
