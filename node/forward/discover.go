@@ -78,15 +78,22 @@ type copies struct {
 	e     *allGroups
 	left  int64 // bytes that may still be copied
 	taken int64 // bytes reserved with headroom.Take, to be returned after the dry run
+	names int64 // bytes that the dry run needs for the names of its keys, also of missing ones
 
 	asked map[string][]fsm.Answer
 	seen  []fsm.Op
 }
 
 // Fetch implements fsm.DataSource. It returns errBudget if the value exceeds the remaining budget
-// or a quarter of the process's free memory. The shard then sends no value.
+// or a quarter of the process's free memory. The shard then sends no value. The names of all keys
+// together may take another quarter.
 func (c *copies) Fetch(db int, key []byte) (fsm.HeldKey, error) {
-	reply, err := c.e.complete(nil, fsm.Peek(db, key, min(c.left, headroom.Left()/4)))
+	const perKey, nameCopies = 256, 3
+	most := headroom.Left() / 4
+	if c.names += perKey + nameCopies*int64(len(key)); c.names > most {
+		return fsm.HeldKey{}, errBudget
+	}
+	reply, err := c.e.complete(nil, fsm.Peek(db, key, min(c.left, most)))
 	switch {
 	case err != nil || isNull(reply):
 		return fsm.HeldKey{}, err

@@ -67,7 +67,8 @@ func (l *Coordinator) admitKeys(u *fsm.Unit) (release func(), ok bool) {
 	if u.Held != 0 || queued == 0 || !turn.Await(queued, l.stopping) {
 		queued = 0
 	}
-	reserved, ok := reserve(u, routing)
+	// The cost of the later step covers the routing of requested keys.
+	reserved, ok := reserve(u, routing-routingCost.of(op.Also))
 	release = func() {
 		headroom.Give(reserved)
 		turn.Give(queued)

@@ -245,7 +245,7 @@ func TestScriptExceedsPartOfShard(t *testing.T) {
 // TestMemoryLimitCountsRequestedKeys sends a short command that reads many long keys of other shards.
 func TestMemoryLimitCountsRequestedKeys(t *testing.T) {
 	c, _ := harness.NewLimited(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1,
-		Args: []string{"--quorate-initial-groups", "4"}}, 256)
+		Args: []string{"--quorate-initial-groups", "8"}}, 256)
 	n := limitedNode{Cluster: c, t: t}
 	n.survives("EVAL", "for i = 1, 100000 do redis.call('RPUSH', KEYS[1], i) end", "1", "list")
 	for _, length := range []int{300, 5000} {
