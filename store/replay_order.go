@@ -56,18 +56,29 @@ func (g *Group) awaitEarlierShards() {
 		return
 	}
 	g.order.ahead = false
-	for key := range replaying.Range {
-		other := key.(*Group)
-		for seen, since := other.replayProgress(), time.Now(); other.precedes(g); {
-			if now := other.replayProgress(); now != seen {
-				seen, since = now, time.Now()
-			} else if time.Since(since) > replayPatience {
-				other.order.stalledAt.Store(seen)
+	if r := g.Participant.replica.Load(); r != nil && r.Serving() != 0 {
+		return // A primary checks its memory before it logs a write.
+	}
+	type sample struct {
+		progress int64
+		since    time.Time
+	}
+	seen := map[*Group]sample{}
+	for waits := true; waits; {
+		waits = false
+		for key := range replaying.Range {
+			other := key.(*Group)
+			if !other.precedes(g) {
+				continue
 			}
-			if !retry.SleepOrStop(context.Background(), g.stopped, time.Millisecond) {
-				return
+			waits = true
+			if progress := other.replayProgress(); progress != seen[other].progress {
+				seen[other] = sample{progress, time.Now()}
+			} else if time.Since(seen[other].since) > replayPatience {
+				other.order.stalledAt.Store(progress)
 			}
 		}
+		waits = waits && retry.SleepOrStop(context.Background(), g.stopped, time.Millisecond)
 	}
 }
 
