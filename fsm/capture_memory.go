@@ -55,9 +55,9 @@ func (c Captures) halfSpent() bool {
 
 // trimSize returns the size to which a stream is trimmed that had that many bytes before a delivery.
 func (c Captures) trimSize(sc *shardCapture, before int64) int64 {
-	const leastKept = 1 << 20
+	const step = 1 << 20 // Without rounding up, each trim would lower the size for the next.
 	if c.m.captureRoom.bytes == NoCaptureRoom {
-		return min(sc.Keep, max(before, leastKept))
+		return min(sc.Keep, max((before+step-1)/step, 1)*step)
 	}
 	return sc.Keep
 }

@@ -77,9 +77,9 @@ func TestStreamDoesNotGrowWithoutRoom(t *testing.T) {
 	c.captureRoom = NoCaptureRoom
 	before := c.leader.ks.Used()
 	for i := range 5000 {
-		c.doWords(fmt.Sprintf("SETRANGE k0 0 %d", i))
+		c.doWords(fmt.Sprintf("SET k%01000d %d", 0, i))
 	}
-	if grown := c.leader.ks.Used() - before; grown > 32<<10 {
+	if grown := c.leader.ks.Used() - before; grown < -128<<10 || grown > 1<<20 {
 		t.Errorf("the data has grown by %d bytes", grown)
 	}
 	c.compare()
