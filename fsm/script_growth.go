@@ -35,7 +35,7 @@ func (h *scriptHost) makeRoom(bytes int64) {
 	m := h.read.m
 	if h.mustRun() {
 		if h.large == nil && m.scriptRoom != nil && bytes > m.scriptRoom()/largeScriptShare {
-			h.large = m.beginLargeScript()
+			h.large = &largeScript{endTurn: m.running.AwaitLargeLogged(), reserve: m.claim, release: func() {}}
 			h.script.Returned = h.large.end
 		}
 		if h.large != nil {
@@ -48,30 +48,25 @@ func (h *scriptHost) makeRoom(bytes int64) {
 
 // A largeScript is the one logged script of a node that holds much memory.
 type largeScript struct {
-	m       *Machine // Nil after the end.
-	release func()   // It ends the claim, if there is one.
-}
-
-// beginLargeScript waits until no other shard runs a large logged script. The caller must call end.
-func (m *Machine) beginLargeScript() *largeScript {
-	m.running.LargeLogged.Lock()
-	return &largeScript{m: m, release: func() {}}
+	endTurn func()                             // Nil after the end.
+	reserve func(bytes int64) (release func()) // Options.Claim; it may be nil.
+	release func()                             // It ends the current claim.
 }
 
 // claim keeps other work from reserving the bytes that the script may allocate next. It replaces the
 // earlier claim.
 func (s *largeScript) claim(bytes int64) {
-	if s.m != nil && s.m.claim != nil {
+	if s.endTurn != nil && s.reserve != nil {
 		s.release()
-		s.release = s.m.claim(bytes)
+		s.release = s.reserve(bytes)
 	}
 }
 
 // end may be called more than once.
 func (s *largeScript) end() {
-	if s.m != nil {
+	if s.endTurn != nil {
 		s.release()
-		s.m.running.LargeLogged.Unlock()
-		s.m = nil
+		s.endTurn()
+		s.endTurn = nil
 	}
 }

@@ -113,7 +113,7 @@ func (m *Machine) openSnapshot() *Snapshot {
 		unhook()
 		clear(s.dbs) // They may have been flushed.
 		s.aside = nil
-		m.snapshots.open = slices.DeleteFunc(m.snapshots.open, func(o *Snapshot) bool { return o == s })
+		m.snapshots.open = slices.DeleteFunc(m.snapshots.open, func(o yielder) bool { return o == s })
 	}
 	m.snapshots.open = append(m.snapshots.open, s)
 	return s

@@ -44,7 +44,14 @@ type snapshotGuard struct {
 	entries   uint64            // Counts the applied entries.
 	places    int64             // Command.Scatter of the latest write in this entry, or 0.
 	rewritten int64             // Command.Rewrites of that write.
-	open      []*Snapshot       // The snapshots that have a hook.
+	open      []yielder         // The snapshots that have a hook.
+}
+
+// A yielder is an open snapshot.
+type yielder interface {
+	// yield aborts it if its memory is needed for that many bytes. An aborted one frees what it has
+	// retained, and leaves snapshotGuard.open.
+	yield(needed int64)
 }
 
 // beginWrite records what prepareWrite needs to know about the next command, because the keyspace's
@@ -61,21 +68,8 @@ func (g *snapshotGuard) beginWrite(cmd *Command, args [][]byte, rewritten int64)
 // yield aborts the snapshots whose memory is needed for that many bytes. It needs the machine alone,
 // and must not be called from a hook of the keyspace.
 func (g *snapshotGuard) yield(needed int64) {
-	for _, s := range g.open {
-		if needed >= negligibleNeeds && s.err == nil && s.obstructs(needed) {
-			s.abort()
-		}
-	}
-	g.removeAborted()
-}
-
-// removeAborted removes the hooks of aborted snapshots, and frees what they have retained.
-func (g *snapshotGuard) removeAborted() {
 	for i := len(g.open) - 1; i >= 0; i-- {
-		if s := g.open[i]; s.err != nil {
-			s.remove()
-			g.collect()
-		}
+		g.open[i].yield(needed)
 	}
 }
 
@@ -84,7 +78,7 @@ func (g *snapshotGuard) collect() { g.spare(math.MaxInt64 / 2) }
 
 // endEntry follows each log entry.
 func (g *snapshotGuard) endEntry() {
-	g.removeAborted()
+	g.yield(0)
 	g.places, g.rewritten = 0, 0
 	g.entries++
 }
@@ -98,6 +92,16 @@ type snapshotMemory struct {
 	tooLarge  int    // The smallest string whose copy did not fit, or zero.
 	retained  int64  // Roughly what writes have made it retain, including what it has since freed.
 	batches   int    // How many it has written out.
+}
+
+func (s *Snapshot) yield(needed int64) {
+	if needed >= negligibleNeeds && s.err == nil && s.obstructs(needed) {
+		s.abort()
+	}
+	if s.err != nil {
+		s.remove()
+		s.guard.collect()
+	}
 }
 
 // obstructs reports whether the process lacks needed bytes, and aborting the snapshot would free some.

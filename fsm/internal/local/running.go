@@ -75,9 +75,14 @@ type Running struct {
 	Reads   Gate // For the read path, under a memory limit.
 	DryRuns Gate // Separate, because they wait for shards whose locks those reads hold.
 
-	// LargeLogged is held by the logged script that may allocate a lot of memory. It is separate
-	// from Large, whose holder may be a dry run that waits for the shard of that script.
-	LargeLogged sync.Mutex
+	largeLogged sync.Mutex // See AwaitLargeLogged.
+}
+
+// AwaitLargeLogged waits for the turn of a logged script that allocates a lot of memory. It is separate
+// from Large, whose holder may be a dry run that waits for the shard of that script.
+func (r *Running) AwaitLargeLogged() (end func()) {
+	r.largeLogged.Lock()
+	return r.largeLogged.Unlock
 }
 
 // Script describes a running script or function.
