@@ -145,6 +145,7 @@ func TestLagOfOtherShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSharded(t)
 		defer c.close()
+		time.Sleep(time.Minute) // In this simulated time, the new shards get their final leaders.
 		const primary, leader, replica = 0, 1, 2
 		var roles [3]int // The members that have these roles.
 		var key string
