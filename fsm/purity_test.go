@@ -24,7 +24,7 @@ var impure = map[string][]string{
 	"syscall":      nil,
 	"runtime":      nil,
 	"sync": {"snapshot.go", "wait.go", "forward_notification.go", "script_brought.go", "read_steps.go", "search/reader.go",
-		"entry_reader.go", "frame.go", "receipt.go", "internal/local/gate.go", "internal/local/running.go", "script/script.go"},
+		"entry_reader.go", "frame.go", "receipt.go", "internal/local/gate.go", "script/script.go"},
 	"hash/maphash": {"keyspace/dense.go", "jsondoc/names.go", "jsondoc/parse.go", "search/extract.go"},
 }
 

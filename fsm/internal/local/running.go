@@ -2,7 +2,6 @@ package local
 
 import (
 	"cmp"
-	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/monotonic"
@@ -75,14 +74,14 @@ type Running struct {
 	Reads   Gate // For the read path, under a memory limit.
 	DryRuns Gate // Separate, because they wait for shards whose locks those reads hold.
 
-	largeLogged sync.Mutex // See AwaitLargeLogged.
+	largeLogged Gate // See AwaitLargeLogged.
 }
 
 // AwaitLargeLogged waits for the turn of a logged script that allocates a lot of memory. It is separate
 // from Large, whose holder may be a dry run that waits for the shard of that script.
 func (r *Running) AwaitLargeLogged() (end func()) {
-	r.largeLogged.Lock()
-	return r.largeLogged.Unlock
+	r.largeLogged.Enter(1)
+	return r.largeLogged.Leave
 }
 
 // Script describes a running script or function.
