@@ -32,7 +32,7 @@ var dumpCommands = []*Command{
 			"all replicas must get the same result.",
 		Tips: []string{"nondeterministic_output"},
 	}},
-	{Write: onWrite(restoreValue), Log: logRestore, Needs: restoreNeeds, Spec: command.Spec{
+	{Write: onWrite(restoreValue), Log: logRestore, Needs: restoreNeeds, Allocates: restoreBytes, Spec: command.Spec{
 		Name: "RESTORE", Arity: -4, Flags: command.Write | command.DenyOOM, ACL: command.Keyspace | command.Dangerous,
 		Keys:  command.FirstArg(command.KeyOW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(N) where N is the size of the value, O(N*log(N)) for a sorted set",
@@ -45,7 +45,7 @@ var dumpCommands = []*Command{
 			"Payloads from Redis up to 8.10 and Valkey up to 9 are accepted, except for " +
 			"unsupported data types.",
 	}},
-	{Write: onWrite(restoreValue), Log: logRestore, Needs: restoreNeeds, Spec: command.Spec{
+	{Write: onWrite(restoreValue), Log: logRestore, Needs: restoreNeeds, Allocates: restoreBytes, Spec: command.Spec{
 		Name: "RESTORE-ASKING", Arity: -4, Flags: command.Write | command.DenyOOM | command.Asking, ACL: command.Keyspace | command.Dangerous,
 		Internal: true,
 		Keys:     command.FirstArg(command.KeyOW | command.KeyUpdate),
@@ -260,6 +260,14 @@ func restoreValue(c *frame) {
 	c.OK()
 }
 
+// restoreBytes implements Command.Allocates for RESTORE.
+func restoreBytes(c *ReadCall, cmd *Command) int64 {
+	if len(c.Args) < 4 || !c.Level().Has(rules.CountedMemory) {
+		return restoreNeeds(c, cmd)
+	}
+	return rdb.DumpMemory(c.Args[3]) + int64(len(c.Args[3])) // The effect may be another payload.
+}
+
 // restoreNeeds implements Command.Needs for RESTORE. A compressed string states its uncompressed
 // length. Any other value is estimated at four times the size of its payload.
 func restoreNeeds(c *ReadCall, _ *Command) int64 {
@@ -292,7 +300,11 @@ func restoreNeeds(c *ReadCall, _ *Command) int64 {
 // Valkey have. HSETEX is newer, and neither server can restore the other's dump of such a hash.
 // It also replaces the layout of a Redis module, which another region may not read yet.
 func (c *frame) propagateRestored(key []byte, at int64, v *keyspace.Value, o *restoreOptions) {
-	payload := rdb.AppendDumpAs(nil, v, rdb.Payload{Form: rdb.ForOldServer})
+	size := len(c.Args[3])
+	if v.Kind() == keyspace.KindObject { // Its encoding is not compressed.
+		size = v.MemUsage()
+	}
+	payload := rdb.AppendDumpAs(make([]byte, 0, size+size/64), v, rdb.Payload{Form: rdb.ForOldServer})
 	effect := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, at, 10), payload, []byte("REPLACE"), []byte("ABSTTL")}
 	switch {
 	case o.idle >= 0:

@@ -61,6 +61,16 @@ func TestScripts(t *testing.T) {
 	}
 }
 
+// TestRestore restores every kind of value, of which TestEveryCommand takes only some.
+func TestRestore(t *testing.T) {
+	s := newShard()
+	for _, f := range slices.Concat(fixtures[1:], expanding) {
+		if f.name != "keys" { // It has no value under the fixture's key.
+			command{name: "RESTORE"}.check(t, s, recipe{fixture: f}, []string{"RESTORE", "k", "0", payload, "REPLACE"})
+		}
+	}
+}
+
 func TestEveryCommand(t *testing.T) {
 	seed, s := seeds.New(t), newShard()
 	for i, c := range commands() {

@@ -47,6 +47,17 @@ var fixtures = []*fixture{
 	{"suggestions", []string{"|FT.SUGADD KEY 1N 1"}},
 }
 
+// expanding are values that take far more memory than their DUMP payload.
+var expanding = []*fixture{
+	{"repetitive list", []string{"RPUSH KEY| " + strings.Repeat(text, 8)}},
+	{"repetitive hash", []string{"HSET KEY| N " + strings.Repeat(text, 8)}},
+	{"repetitive stream", []string{"|XADD KEY N-0 f " + strings.Repeat(text, 8)}},
+	{"repetitive document", []string{"JSON.SET KEY $ []", `JSON.ARRAPPEND KEY $| "` + strings.Repeat(text, 8) + `"`}},
+	{"short members", []string{"SADD KEY| N N0 -N -N0 .N"}},
+	{"consumers", []string{"XGROUP CREATE KEY NAME 0 MKSTREAM", "|XGROUP CREATECONSUMER KEY NAME N"}},
+	{"groups", []string{"|XGROUP CREATE KEY N 0 MKSTREAM"}},
+}
+
 // name returns a key, or the name of a group, consumer or label.
 func (r recipe) name(short string) string {
 	if r.long {
