@@ -52,7 +52,8 @@ func totalGrowth(values [][]byte) (growth int64) {
 }
 
 // parsingBytes returns the temporary memory for parsing a command's values: their canonical text,
-// and a hash of each name. JSON.MSET also keeps a table of its keys.
+// and a hash of each name. JSON.MSET also keeps a table of its keys. JSON.ARRAPPEND and
+// JSON.ARRINSERT keep all parsed values while they copy them into the array.
 func parsingBytes(c *call.ReadCall) (size int64) {
 	const nameBytes, stagedBytes = 16, 128
 	for _, v := range c.Args[min(3, len(c.Args)):] {
@@ -62,6 +63,9 @@ func parsingBytes(c *call.ReadCall) (size int64) {
 	}
 	for i := 1; i < len(c.Args) && call.IsWord(c.Args[0], "JSON.MSET"); i += 3 {
 		size += int64(len(c.Args[i])) + stagedBytes
+	}
+	if len(c.Args) > 4 && (call.IsWord(c.Args[0], "JSON.ARRAPPEND") || call.IsWord(c.Args[0], "JSON.ARRINSERT")) {
+		size += totalSize(c.Args[3:]) + totalGrowth(c.Args[3:])
 	}
 	return size
 }

@@ -1,6 +1,9 @@
 package streamcmd
 
 import (
+	"cmp"
+	"math"
+
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
@@ -235,19 +238,20 @@ const (
 // mayDeliverMany implements call.Command.MayNeed for XREADGROUP.
 func mayDeliverMany(args [][]byte) bool {
 	r, errText := parseStreamRead(args, true)
-	return errText == "" && !r.noAck && (r.count == 0 || r.count > fewEntries/int64(max(len(r.keys), 1)))
+	return errText == "" && (!r.noAck || r.claims) && (r.count == 0 || r.count > fewEntries/int64(max(len(r.keys), 1)))
 }
 
-// deliveryLevel implements call.Command.EstimatedFrom. Earlier levels ignore the number of streams.
+// deliveryLevel implements call.Command.EstimatedFrom. Earlier levels ignore the number of streams,
+// and claims with NOACK.
 func deliveryLevel(args [][]byte) rules.Level {
-	if r, _ := parseStreamRead(args, true); r.count == 0 || r.count > fewEntries {
+	if r, _ := parseStreamRead(args, true); !r.noAck && (r.count == 0 || r.count > fewEntries) {
 		return rules.First
 	}
 	return rules.CountedMemory
 }
 
 // deliveryBytes implements call.Command.Allocates for XREADGROUP. A pending entry can be several times
-// as large as the entry itself.
+// as large as the entry itself. CLAIM needs about as much for each entry that is pending already.
 func deliveryBytes(c *call.ReadCall, _ *call.Command) (bytes int64) {
 	r, _ := parseStreamRead(c.Args, true)
 	for i, key := range r.keys {
@@ -260,6 +264,9 @@ func deliveryBytes(c *call.ReadCall, _ *call.Command) (bytes int64) {
 				n++
 				return n != r.count
 			})
+			if r.claims && c.Level().Has(rules.CountedMemory) {
+				n = min(n+int64(g.Pending()), cmp.Or(r.count, math.MaxInt64))
+			}
 			bytes += n * pendingBytes
 		}
 	}
