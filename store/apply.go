@@ -86,7 +86,7 @@ func (g *Group) applyEntry(l *raft.Log) (applied bool, err error) {
 	g.gate.note(g.machine)
 	g.publish()
 	g.Eviction.account(g.machine)
-	g.order.noteApplied(g.machine.Now(), g.machine.Keyspace().Used())
+	g.order.noteApplied(g.machine.Now(), g.machine.Keyspace().Used(), g.opt.Wall)
 	g.Participant.applied(g.machine)
 	if b != nil {
 		b.applied = true

@@ -40,13 +40,13 @@ type replayOrder struct {
 	ahead     bool  // It must wait before its next entry.
 }
 
-// noteApplied follows each entry. used is the size of the shard's data.
-func (o *replayOrder) noteApplied(now, used int64) {
+// noteApplied follows each entry. used is the size of the shard's data, and wall is its clock.
+func (o *replayOrder) noteApplied(now, used int64, wall func() int64) {
 	o.time.Store(now)
 	o.orderedAt = min(o.orderedAt, used)
 	shards := shardsInMemory.Load()
 	if grown := used - o.orderedAt; shards > 1 && grown > leastShare && grown > headroom.Working()/replayLeadShare/shards {
-		o.orderedAt, o.ahead = used, time.Since(time.UnixMilli(now)) > recentEntry
+		o.orderedAt, o.ahead = used, wall()-now > recentEntry.Milliseconds()
 	}
 }
 

@@ -25,7 +25,6 @@ var wallClockUsers = map[string]string{
 	"manager/state/lockout.go":        "Lockouts are stored, and shared between machines.",
 	"node/internal/core/clock.go":     "It measures how wrong the wall clock is.",
 	"regions/reorder_buffer.go":       "It needs a number above those of earlier processes.",
-	"store/replay_order.go":           "Log entries have the time of their primary's wall clock.",
 	"store/wal/record.go":             "It stores a date.",
 	"tool/backup/moment.go":           "Restore points are dates.",
 	"internal/ticks/ticks.go":         "It takes only the phase, so a wait never exceeds its period.",
