@@ -143,9 +143,28 @@ func TestCompactionKeepsLogOfSlowFollower(t *testing.T) {
 // TestLagOfOtherShards slows a follower only in a shard that the server's primary does not lead.
 func TestLagOfOtherShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newSharded(t)
+		c := newCluster(t, 3, seeds.New(t), func(i int, o *node.Options) {
+			o.Plain, o.InitialGroups = true, 1
+			patient(i, o) // With fast failover, the congested link counts as broken, and the shard moves.
+		})
 		defer c.close()
-		time.Sleep(time.Minute) // In this simulated time, the new shards get their final leaders.
+		c.wait("three nodes vote", time.Minute, func() bool { return c.served() && c.nodeAt(0).Placement.Voters() == 3 })
+		if _, err := c.nodeAt(0).Slots.SetShards(t.Context(), 3, 0); err != nil {
+			t.Fatal(err)
+		}
+		c.divided(3)
+		c.wait("each node leads the shard that prefers it", time.Minute, func() bool {
+			leaders := map[string]bool{}
+			for i := range c.members {
+				n := c.nodeAt(i)
+				for id, g := range n.Groups() {
+					if g.Serving() != 0 && n.Map().Groups[id].Preferred == n.ID() {
+						leaders[n.ID()] = true
+					}
+				}
+			}
+			return len(leaders) == len(c.members)
+		})
 		const primary, leader, replica = 0, 1, 2
 		var roles [3]int // The members that have these roles.
 		var key string
