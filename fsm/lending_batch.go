@@ -194,7 +194,7 @@ func (u *Unit) PackReplies() {
 // false if packed is malformed. The replies of an ordinary batch are copied unchanged.
 func (u *Unit) TakeReplies(packed []byte) bool {
 	if !u.multiClient() {
-		u.Reply.Raw(packed)
+		u.RelayAll(packed)
 		return true
 	}
 	r := wire.Reader{Rest: packed}

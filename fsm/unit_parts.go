@@ -80,8 +80,7 @@ func (u *Unit) Join(parts []*Unit) {
 		case u.Ops[i].Result.Status == NotReached:
 			Skip(u.Ops[i:i+1], u.Reply)
 		default:
-			u.BeginReply(i)
-			u.Reply.Raw(reply)
+			u.Relay(i, reply)
 		}
 	}
 	u.EndAt(n)

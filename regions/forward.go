@@ -243,9 +243,9 @@ func (t *forwarder) send(s *state, l *link, u *fsm.Unit) error {
 		return store.ErrUncertain
 	}
 	t.awaitOrDefer(marks, u)
-	u.Reply.Raw(replies)
-	u.Reply.Errors += failed
 	u.EndAt(cmp.Or(ran, len(u.Ops)))
+	u.RelayAll(replies)
+	u.Reply.Errors += failed
 	return nil
 }
 

@@ -18,7 +18,8 @@ import (
 //
 //   - A batch that can be repeated drops its replies, waits for its turn and runs again.
 //   - Any other reply would be lost, so it may exceed the budget up to a ceiling (budget.Final).
-//     Beyond that, the state machine replaces it with an error, or its client is closed.
+//     Beyond that, it is replaced with an error. The client is closed only if a connection command
+//     has produced the reply, or if even its short replies do not fit.
 //
 // Meanwhile the janitor, a periodic check of all sessions, closes the clients that hold memory
 // without reading.
@@ -59,6 +60,9 @@ func (s *Session) runMetered(mark int) error {
 		}
 		r.lastBatch = max(len(s.out.Buf)-mark, r.meter.Wanted())
 		if err != nil || policy != budget.Repeatable || r.meter.Wanted() == 0 && r.covers(&s.out.Writer, policy) {
+			if err == nil && !s.out.Full && !s.out.exempt && !r.covers(&s.out.Writer, policy) {
+				u.DropLongReplies(mark)
+			}
 			s.out.charge(policy)
 			return err
 		}

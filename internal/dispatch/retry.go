@@ -57,9 +57,8 @@ func Retry(u *fsm.Unit, i int, reply []byte, target Target) bool {
 	} else if err != nil {
 		u.Fail(u.Ops[i:i+1], target.Refusal(t.op, err))
 	} else {
-		u.BeginReply(i)
 		u.Reply.Errors += t.errors
-		u.Reply.Raw(t.reply)
+		u.Relay(i, t.reply)
 	}
 	return err == nil && !t.op.Result.Retryable()
 }

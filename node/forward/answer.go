@@ -174,10 +174,13 @@ func (f *Group) answerOf(u *fsm.Unit) answer {
 
 // copyTo gives the answer to the batch of this node's session.
 func (a *answer) copyTo(u *fsm.Unit) error {
-	if a.ran < 0 || a.ran > len(u.Ops) || !u.TakeResults(a.results, a.replies) || !u.TakeReplies(a.replies) {
+	if a.ran < 0 || a.ran > len(u.Ops) || !u.TakeResults(a.results, a.replies) {
 		return store.ErrUncertain
 	}
-	u.EndAt(cmp.Or(a.ran, len(u.Ops)))
+	if u.EndAt(cmp.Or(a.ran, len(u.Ops))); !u.TakeReplies(a.replies) {
+		u.ClearResults()
+		return store.ErrUncertain
+	}
 	u.NeedMemory(a.missing)
 	u.SetOutcome(a.outcome)
 	u.Reply.Errors += a.errors

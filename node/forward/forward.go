@@ -581,9 +581,9 @@ func (f *Group) exchange(to *slots.Node, req []byte, u *fsm.Unit, t *ticket) (a 
 		return a, err
 	}
 	a.replies, err = f.fetchRest(to, a) // Large replies arrive in chunks.
-	if errors.Is(err, store.ErrNoMemory) && u.Held != 0 && u.Borrowed() == nil && len(u.Ops) == 1 {
-		// The batch has run, but its reply does not fit into memory. Fail only the reply,
-		// because the other parts of its transaction must still run.
+	if errors.Is(err, store.ErrNoMemory) && (u.Held != 0 || u.Writes()) && u.Borrowed() == nil && len(u.Ops) == 1 {
+		// The operation has run, but its reply does not fit into memory. Fail only the reply,
+		// because the outcome is known, and the other parts of a transaction must still run.
 		dropped := newReply(u.Reply.Proto)
 		u.Ops[0].DropReply(dropped, 0)
 		a.replies, a.errors, err = dropped.Buf, 1, nil

@@ -180,8 +180,8 @@ func (s *Shards) collect(u *fsm.Unit, from int, round []*fsm.Unit) (ran int, ret
 		if i < ran {
 			ops[i] = one.Ops[0]
 			u.Absorb(one)
-			u.BeginReply(from + i)
-			u.Reply.Append(one.Reply)
+			u.Reply.Errors += one.Reply.Errors
+			u.Relay(from+i, one.Reply.Buf)
 			continue
 		}
 		keys := wantedKeys(&one.Ops[0])
