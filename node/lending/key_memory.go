@@ -81,24 +81,32 @@ func (l *Coordinator) admitKeys(u *fsm.Unit) (release func(), ok bool) {
 
 // reserveKeys is like admitKeys for a later step, in which the other nodes take part. They need up
 // to as much memory for it.
-func (l *Coordinator) reserveKeys(u *fsm.Unit, c keyCost) (release func(), ok bool) {
-	op := &u.Ops[0]
+func (l *Coordinator) reserveKeys(s *operation, c keyCost) (release func(), ok bool) {
+	op := &s.Ops[0]
 	if c.atMost(op) < headroom.Asking {
 		return func() {}, true
 	}
-	reserved, ok := reserve(u, c.of(op.NeededKeys(fsm.MostDatabases)))
-	if !ok || l.opt.ReserveAt == nil {
-		return func() { headroom.Give(reserved) }, ok
+	reserved, ok := reserve(s.Unit, c.of(op.NeededKeys(fsm.MostDatabases)))
+	giveAtOthers := func() {}
+	if ok && l.opt.ReserveAt != nil {
+		if giveAtOthers, ok = l.opt.ReserveAt(slices.Collect(maps.Keys(l.n.Map().Nodes)), 0, reserved); !ok {
+			headroom.Give(reserved)
+			replyNoMemory(s.Unit)
+		}
 	}
-	giveAtOthers, ok := l.opt.ReserveAt(slices.Collect(maps.Keys(l.n.Map().Nodes)), 0, reserved)
-	if !ok {
-		headroom.Give(reserved)
-		replyNoMemory(u)
-	}
+	s.reservedForLocks = reserved / 2
 	return func() {
-		headroom.Give(reserved)
+		s.noteLocked()
+		headroom.Give(reserved - reserved/2)
 		giveAtOthers()
 	}, ok
+}
+
+// noteLocked releases the part of the reservation that locking the keys has used. The meter now
+// measures that memory, and would count it twice when the commit asks for its own.
+func (s *operation) noteLocked() {
+	headroom.Give(s.reservedForLocks)
+	s.reservedForLocks = 0
 }
 
 // reserve takes bytes from the meter, unless they are few. If they do not fit, it writes an error

@@ -40,6 +40,8 @@ type operation struct {
 
 	pipeline *fsm.Pipeline // if set, Unit is the first of its units
 
+	reservedForLocks int64 // bytes of the process's memory; see reserveKeys
+
 	alone       bool // do not batch it: its last batch failed, perhaps due to another member
 	lockInOrder bool // lock the shards one by one, and run in the highest; see lockOrder
 }

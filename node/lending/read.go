@@ -251,7 +251,7 @@ func valuesOf(looks []*look) []fsm.HeldKey {
 // read runs a read-only operation optimistically. It returns false if the caller must use transact
 // instead.
 func (l *Coordinator) read(s *operation) (done bool, err error) {
-	release, ok := l.reserveKeys(s.Unit, readingCost)
+	release, ok := l.reserveKeys(s, readingCost)
 	if !ok {
 		return true, nil
 	}

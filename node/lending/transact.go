@@ -40,7 +40,7 @@ const maxValues = 1 << 30
 
 // transact runs an operation under key locks, and retries after transient errors.
 func (l *Coordinator) transact(s *operation) error {
-	release, ok := l.reserveKeys(s.Unit, lockingCost)
+	release, ok := l.reserveKeys(s, lockingCost)
 	if !ok {
 		return nil
 	}
@@ -252,6 +252,9 @@ func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatin
 	if l.learnLinks(members, loans) {
 		l.abortLocks(tx, r.participants)
 		return waited, errRetryNow
+	}
+	for _, m := range members {
+		m.s.noteLocked()
 	}
 	// The values that running transactions copy share a budget.
 	own := size + copiedInPlace(loans, r.participants)
