@@ -2,6 +2,7 @@ package amplify
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -29,7 +30,8 @@ type request struct {
 }
 
 // TestLimitedCluster sends the generated requests, at random sizes, to three nodes that the kernel kills
-// at 256 MiB. The values stay until the nodes are full, so that the free memory varies too.
+// at 256 MiB. The values stay until the nodes are full, so that the free memory varies too. In the
+// second half, a capture records all changes. At the end, the nodes must start again.
 func TestLimitedCluster(t *testing.T) {
 	if *clusterTime == 0 {
 		t.Skip("needs -amplify.time")
@@ -62,7 +64,23 @@ func TestLimitedCluster(t *testing.T) {
 				clients.Go(func() { cl.run(choices) })
 			}
 			clients.Wait()
+			if !t.Failed() {
+				restart(t, c)
+			}
 		})
+	}
+}
+
+// restart kills all nodes, and checks that they start again within their limit.
+func restart(t *testing.T, c *harness.Cluster) {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	err := errors.Join(c.Kill(0), c.Kill(1), c.Kill(2), c.Restart(0), c.Restart(1), c.Restart(2), c.WaitReady(ctx))
+	for node := range c.Len() {
+		err = errors.Join(err, c.Node(node).Crashed())
+	}
+	if err != nil {
+		t.Error("after a restart:", err)
 	}
 }
 
@@ -89,8 +107,11 @@ type client struct {
 
 func (c *client) run(choices [][]request) {
 	const fullAfter = 5 // Consecutive requests that are refused.
-	reported, full := time.Now(), 0
+	reported, full, captured := time.Now(), 0, false
 	for began := time.Now(); time.Since(began) < *clusterTime && !c.t.Failed(); {
+		if !captured && time.Since(began) > *clusterTime/2 {
+			_, captured = c.send([]string{"CHANGES", "CREATE", "changes", "PREFIX", "k", "VALUES", "64kb", "KEEP", "16mb"})
+		}
 		if full++; c.try(oneOf(c.r, oneOf(c.r, choices))) {
 			full = 0
 		} else if full >= fullAfter {
