@@ -187,6 +187,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 	}
 	// A standalone node needs these too, because its replica stays open when it becomes clustered.
 	o.OnDiverged, o.SnapshotTurn, o.ReserveAt = n.Repair.HandleDivergence, n.Repair.SnapshotTurn, n.core.ReserveAt
+	o.ShortOfMemory = n.core.ShortOfMemory
 	if n.core.Options.Group != nil {
 		n.core.Options.Group(&o)
 	}

@@ -207,6 +207,8 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 		if s.limits = append(s.limits, fsm.DenyMemory()); headroom.InReserve() {
 			s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.DenyGrowth()}, level)...)
 		}
+	} else if g.followerMemory.short() {
+		s.limits = append(s.limits, fsm.DenyMemory())
 	} else if room := g.growthLimit(reqs); mayOutgrow(reqs, room) {
 		s.limits = slices.Insert(s.limits, 0, g.machine.LimitGrowth(room)) // A later maxmemory limit overrides it.
 	}

@@ -99,6 +99,7 @@ func (g *Group) proposeAll(reqs []*request, gather *gatherer) {
 			return
 		}
 		g.awaitNeighbors()
+		g.checkFollowers()
 		if growth, ok := g.independent(reqs); ok || g.flight.entries.Load() > 0 {
 			start := time.Now()
 			if ok {

@@ -20,6 +20,8 @@ type shardState struct {
 	purgeStep   stepSize     // see Pacer.Keys
 	awaitedAt   int64        // The size of the shard at the last wait in awaitNeighbors.
 
+	followerMemory followerMemory
+
 	// Fixed after construction.
 	machineOptions fsm.Options
 	stats          *fsm.Stats         // survives a replacement of the machine

@@ -20,6 +20,9 @@ func Account(bytes int64) {
 	}
 }
 
+// Data returns the sum of those changes.
+func Data() int64 { return data.Load() }
+
 func (r *tracker) account(bytes int64) {
 	if r.used.Add(max(bytes, -bytes)); r.deleted.Add(-bytes) < 0 {
 		r.deleted.Store(0)

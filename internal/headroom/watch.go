@@ -16,6 +16,12 @@ var startSize, startResident = pages()
 // Limit returns the process's lowest memory limit in bytes.
 func Limit() (int64, Source) { return process.limits.Load().lowest() }
 
+// EffectiveLimit is like Limit, but lower if other processes leave less of the machine's memory.
+func EffectiveLimit() int64 {
+	bytes, _ := process.effective.Load().lowest()
+	return bytes
+}
+
 // Configure sets a limit of the process's own, or removes it if bytes is zero. Only the process
 // itself enforces it.
 func Configure(bytes int64) {

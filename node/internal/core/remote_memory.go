@@ -39,6 +39,9 @@ type memoryRequest struct {
 	ID    uint64 `json:"id"`
 	Shard uint32 `json:"shard,omitempty"` // If set, only a node that applies its log needs memory.
 	Bytes uint64 `json:"bytes,omitempty"` // Zero releases the reservation.
+	// Limit, if set, is the sender's memory limit. The request then reserves nothing, and is declined
+	// if the node is short of memory; see ShortOfMemory.
+	Limit int64 `json:"limit,omitempty"`
 }
 
 // ReserveAt reserves bytes on each of the nodes other than this one, unless the bytes are few. If
@@ -49,13 +52,7 @@ func (c *Core) ReserveAt(nodes []string, shard uint32, bytes int64) (release fun
 		return func() {}, true
 	}
 	req := memoryRequest{ID: rand.Uint64(), Shard: shard, Bytes: uint64(bytes)}
-	var others []*slots.Node
-	for _, id := range nodes {
-		if to := c.Map().Nodes[id]; to != nil && id != c.ID() && c.Mux.Up(id) {
-			others = append(others, to)
-		}
-	}
-	alive := nodesWhere(others, c.isAlive)
+	alive := nodesWhere(c.connectedOthers(nodes), c.isAlive)
 	release = func() {
 		nodesWhere(alive, func(to *slots.Node) bool { return c.lacksMemory(to, memoryRequest{ID: req.ID}) })
 	}
@@ -72,6 +69,30 @@ func (c *Core) ReserveAt(nodes []string, shard uint32, bytes int64) (release fun
 			return nil, false
 		}
 	}
+}
+
+// ShortOfMemory returns one of the other nodes that applies the shard's log and is short of memory,
+// or "". It ignores a node whose limit is clearly lower than this one's, so that one small or
+// overloaded machine cannot stop all writes.
+func (c *Core) ShortOfMemory(nodes []string, shard uint32) (node string) {
+	req := memoryRequest{Shard: shard, Limit: max(headroom.EffectiveLimit(), 1)}
+	short := nodesWhere(c.connectedOthers(nodes), func(to *slots.Node) bool {
+		granted, err := c.askForMemory(to, req)
+		return err == nil && !granted
+	})
+	if len(short) == 0 {
+		return ""
+	}
+	return short[0].ID
+}
+
+func (c *Core) connectedOthers(nodes []string) (others []*slots.Node) {
+	for _, id := range nodes {
+		if to := c.Map().Nodes[id]; to != nil && id != c.ID() && c.Mux.Up(id) {
+			others = append(others, to)
+		}
+	}
+	return others
 }
 
 // nodesWhere tests the nodes concurrently, and returns those that pass.
@@ -109,13 +130,20 @@ func (c *Core) isAlive(to *slots.Node) bool {
 
 // lacksMemory sends a request, and reports whether the node has declined it or is too slow.
 func (c *Core) lacksMemory(to *slots.Node, req memoryRequest) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), memoryCallTimeout)
-	defer cancel()
-	var granted bool
-	if err := c.Call(ctx, to.ID, to.PeerAddr(), SvcReserve, req, &granted); err != nil {
-		return ctx.Err() != nil || errors.Is(err, peer.ErrTimeout) // Earlier releases lack the service.
+	granted, err := c.askForMemory(to, req)
+	if err != nil { // Other errors include that of an earlier release, which lacks the service.
+		return errors.Is(err, peer.ErrTimeout)
 	}
 	return !granted
+}
+
+func (c *Core) askForMemory(to *slots.Node, req memoryRequest) (granted bool, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), memoryCallTimeout)
+	defer cancel()
+	if err = c.Call(ctx, to.ID, to.PeerAddr(), SvcReserve, req, &granted); err != nil && ctx.Err() != nil {
+		err = peer.ErrTimeout
+	}
+	return granted, err
 }
 
 // A remoteReservation is memory that this node keeps for another node's command.
@@ -133,6 +161,9 @@ func (c *Core) ServeReserve(ctx context.Context, _ string, body []byte) ([]byte,
 	const beyondAnyMachine = 1 << 50 // The meter's sums must not overflow.
 	bytes, groups := int64(min(req.Bytes, beyondAnyMachine)), c.Groups()
 	switch held, found := c.reservations.Load(req.ID); {
+	case req.Limit > 0 && groups[req.Shard] != nil && headroom.EffectiveLimit() >= req.Limit/8*7:
+		c.catchUpIfShort(ctx, req.Limit/16)
+		return json.Marshal(!headroom.Low(0))
 	case found && bytes == 0:
 		c.catchUpIfShort(ctx, held.(*remoteReservation).bytes) // The command may not have run here yet.
 		c.endReservation(req.ID)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/wire"
 )
 
 // These tests send commands that each fit into memory, but not all at once.
@@ -105,4 +106,40 @@ func TestMemoryLimitWhileCatchingUp(t *testing.T) {
 		return nil
 	})
 	e2e.AwaitDigest(t, e2e.Digest(t, c.Addr(0)), c.Addrs()...)
+}
+
+// TestMemoryLimitOfFollower fills a cluster with small writes, while open transactions take a third of
+// a follower's memory.
+func TestMemoryLimitOfFollower(t *testing.T) {
+	n, value := startLimitedNodes(t, 3), strings.Repeat("x", 10_000)
+	follower := 1
+	if role, _ := e2e.InfoOf(n.Addr(follower), "replication", "role"); role == "master" {
+		follower = 2
+	}
+	var clients []*wire.Conn
+	for range 16 {
+		conn := e2e.DialNode(t, n.Cluster, follower)
+		e2e.Do(t, conn, "MULTI")
+		for range 50 {
+			e2e.Do(t, conn, "SET", "k", strings.Repeat(value, 10))
+		}
+		clients = append(clients, conn)
+	}
+	write := func(batch int) int { return n.pipeline(100, fmt.Sprintf("SET %d:{i} %s", batch, value)) }
+	batch := 0
+	for ; write(batch) == 0; batch++ {
+	}
+	if e2e.Must(t, n.Node(follower).Crashed()); batch < 60 {
+		t.Fatalf("only %d MB were accepted", batch)
+	}
+	for _, conn := range clients {
+		e2e.Do(t, conn, "DISCARD")
+	}
+	e2e.Eventually(t, "the follower's memory is free again", func() error {
+		if batch++; write(batch) > 0 {
+			return errors.New("writes get -OOM")
+		}
+		return nil
+	})
+	e2e.AwaitDigest(t, e2e.Digest(t, n.Addr(0)), n.Addrs()...)
 }
