@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/quorate/quorate/fsm/call"
@@ -146,16 +147,25 @@ func (p *planner) add(op *Op) {
 		p.addCommand(&op.Tx[i], late)
 	}
 	p.addCommand(op, false)
-	op.eachCommand(func(one *Op) {
-		if one.Cmd.Extents == nil || !one.Cmd.ArityOK(len(one.Args)) {
-			return
+	for db, x := range op.Extents() {
+		if i := p.find(db, x.Key); i >= 0 {
+			p.keys[i].Extents = append(p.keys[i].Extents, x)
 		}
-		for _, x := range one.Cmd.Extents(one.Args) {
-			if i := p.find(one.DB, x.Key); i >= 0 {
-				p.keys[i].Extents = append(p.keys[i].Extents, x)
+	}
+}
+
+// Extents iterates over the extents of the operation's commands, each with its database.
+func (o *Op) Extents() iter.Seq2[int, Extent] {
+	return func(yield func(int, Extent) bool) {
+		more := true
+		o.eachCommand(func(one *Op) {
+			if more && one.Cmd.Extents != nil && one.Cmd.ArityOK(len(one.Args)) {
+				for _, x := range one.Cmd.Extents(one.Args) {
+					more = more && yield(one.DB, x)
+				}
 			}
-		}
-	})
+		})
+	}
 }
 
 // use counts a use of a key, and appends its position to used.

@@ -44,6 +44,19 @@ func (c keyCost) atMost(op *fsm.Op) int64 {
 	return bytes
 }
 
+// ofExtents returns the cost of planning which parts of the values to transfer (fsm.Extent). Each use
+// of a key repeats names, such as the group and the consumer of XREADGROUP. most is the result of atMost.
+func (c keyCost) ofExtents(op *fsm.Op, most int64) (bytes int64) {
+	const extentBytes = 640
+	if most < headroom.Asking/32 { // The keys and names are too few and too short to matter.
+		return 0
+	}
+	for _, x := range op.Extents() {
+		bytes += extentBytes + c.nameCopies*int64(len(x.Member)+len(x.Group)+len(x.Consumer))
+	}
+	return bytes
+}
+
 // keyMemoryLimit limits what concurrent operations reserve for their keys. Further ones wait, because
 // they would otherwise be refused although each fits.
 func keyMemoryLimit() int64 { return headroom.Working() / 8 }
@@ -83,10 +96,12 @@ func (l *Coordinator) admitKeys(u *fsm.Unit) (release func(), ok bool) {
 // to as much memory for it.
 func (l *Coordinator) reserveKeys(s *operation, c keyCost) (release func(), ok bool) {
 	op := &s.Ops[0]
-	if c.atMost(op) < headroom.Asking {
+	most := c.atMost(op)
+	extents := c.ofExtents(op, most)
+	if most+extents < headroom.Asking {
 		return func() {}, true
 	}
-	reserved, ok := reserve(s.Unit, c.of(op.NeededKeys(fsm.MostDatabases)))
+	reserved, ok := reserve(s.Unit, c.of(op.NeededKeys(fsm.MostDatabases))+extents)
 	giveAtOthers := func() {}
 	if ok && l.opt.ReserveAt != nil {
 		if giveAtOthers, ok = l.opt.ReserveAt(slices.Collect(maps.Keys(l.n.Map().Nodes)), 0, reserved); !ok {

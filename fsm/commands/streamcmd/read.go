@@ -140,6 +140,7 @@ func readExtents(grouped bool) func([][]byte) []call.Extent {
 		x := call.Extent{Kind: keyspace.KindStream, Count: min(cmp.Or(r.count, call.Unlimited), call.Unlimited),
 			Grouped: grouped, Group: r.group, Consumer: r.consumer, Claims: r.claims}
 		options := slices.Clip(args[:len(args)-2*len(r.keys)])
+		all = make([]call.Extent, 0, len(r.keys))
 		for i, key := range r.keys {
 			x.Key, x.After = key, keyspace.MaxStreamID // For "$", "+" and ">".
 			if id, ok := strictStreamID(r.ids[i]); ok {

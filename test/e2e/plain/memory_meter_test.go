@@ -3,6 +3,7 @@ package plain
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -251,5 +252,20 @@ func TestMemoryLimitCountsRequestedKeys(t *testing.T) {
 	for _, length := range []int{300, 5000} {
 		n.survives("SORT_RO", "list", "GET", strings.Repeat("k", length)+"*")
 		n.survives("SORT", "list", "GET", strings.Repeat("k", length)+"*", "STORE", "sorted")
+	}
+}
+
+// TestMemoryLimitCountsRepeatedNames reads many streams as a consumer with a long name, which the
+// messages between nodes repeat for each stream.
+func TestMemoryLimitCountsRepeatedNames(t *testing.T) {
+	c, _ := harness.NewLimited(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3,
+		Args: []string{"--quorate-initial-groups", "4"}}, 256)
+	n := limitedNode{Cluster: c, t: t}
+	args := []string{"XREADGROUP", "GROUP", "g", strings.Repeat("c", 400_000), "STREAMS"}
+	for i := range 1000 {
+		args = append(args, fmt.Sprint(i))
+	}
+	if got := n.survives(append(args, slices.Repeat([]string{">"}, 1000)...)...); !strings.HasPrefix(got, "OOM") {
+		t.Errorf("the reply is %s", got)
 	}
 }
