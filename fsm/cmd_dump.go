@@ -265,7 +265,7 @@ func restoreBytes(c *ReadCall, cmd *Command) int64 {
 	if len(c.Args) < 4 || !c.Level().Has(rules.CountedMemory) {
 		return restoreNeeds(c, cmd)
 	}
-	return rdb.DumpMemory(c.Args[3]) + int64(len(c.Args[3])) // The effect may be another payload.
+	return rdb.DumpMemory(c.Args[3], c.Limits()) + int64(len(c.Args[3])) // The effect may be another payload.
 }
 
 // restoreNeeds implements Command.Needs for RESTORE. A compressed string states its uncompressed

@@ -69,6 +69,10 @@ type ObjectType struct {
 	// and the commands should set Patches.
 	Merges bool
 
+	// Preallocates means that a value can take far more memory than its items, but at most a few
+	// megabytes more.
+	Preallocates bool
+
 	// Decode adds a chunk of items to partial, which is nil at first, and returns the result. A chunk
 	// may end anywhere, and is valid only during the call; rdb.Items reassembles the items. A last call
 	// with a nil chunk must return the complete object, or an error. No method of an incomplete object

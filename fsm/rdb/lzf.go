@@ -129,3 +129,26 @@ func decompress(src []byte, size int) ([]byte, error) {
 	}
 	return dst, nil
 }
+
+// decompressPrefix fills dst with the first bytes that src was made from. It stops at malformed data.
+func decompressPrefix(dst, src []byte) {
+	for have := 0; have < len(dst) && len(src) >= 2; {
+		control := int(src[0])
+		if control < lzfMaxLiteral {
+			literals := src[1:min(control+2, len(src))]
+			have, src = have+copy(dst[have:], literals), src[1+len(literals):]
+			continue
+		}
+		n := control>>5 + 2
+		if src = src[1:]; n == 9 && len(src) >= 2 {
+			n, src = n+int(src[0]), src[1:]
+		}
+		back := (control&0x1f)<<8 + int(src[0]) + 1
+		if src = src[1:]; back > have {
+			return
+		}
+		for ; n > 0 && have < len(dst); n, have = n-1, have+1 {
+			dst[have] = dst[have-back]
+		}
+	}
+}

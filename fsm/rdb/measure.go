@@ -1,6 +1,12 @@
 package rdb
 
-import "io"
+import (
+	"encoding/binary"
+	"io"
+	"math"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // This file estimates the memory for decoding a DUMP payload, without decoding it. The length of a
 // payload says little: its strings may be compressed, and a short element takes far more memory in
@@ -19,14 +25,22 @@ const (
 	readerBytes     = 256 // A stream's group or consumer.
 )
 
-// DumpMemory estimates the most memory that Decoder.Dump uses at one time for a payload. The
-// payload may be malformed.
-func DumpMemory(payload []byte) int64 {
+// DumpMemory estimates the most memory that Decoder.Dump uses at one time for a payload, under
+// the given limits. The payload may be malformed.
+func DumpMemory(payload []byte, limits *keyspace.Limits) int64 {
 	if len(payload) <= dumpFooter {
 		return 0
 	}
-	m := measure{src: source{buf: payload[1 : len(payload)-dumpFooter], eof: io.EOF}}
+	m := measure{src: source{buf: payload[1 : len(payload)-dumpFooter], eof: io.EOF}, limits: limits}
 	m.value(payload[0])
+	// The size of such a value follows from its parameters, which only its type can read.
+	const decodable = 4 << 20
+	if t := keyspace.ObjectTypeByID(DumpedModuleID(payload)); t != nil && t.Preallocates && m.kept < decodable {
+		if v, err := ParseLenientDump(payload, limits); err == nil {
+			size := int64(v.MemUsage())
+			m.kept, m.temporary = max(m.kept, size), max(m.temporary, 4*size) // Each decoding leaves garbage.
+		}
+	}
 	unread := int64(len(m.src.buf) - m.src.pos)
 	return m.kept + m.kept/8 + m.temporary + 4*unread
 }
@@ -34,9 +48,13 @@ func DumpMemory(payload []byte) int64 {
 // A measure adds up the memory of a value while it skips over it. It stops at the first error.
 type measure struct {
 	src       source
+	limits    *keyspace.Limits
 	failed    bool
 	kept      int64 // What the decoded value takes.
 	temporary int64 // The most that one string needs beside that.
+
+	stored     []byte // The last string, as it is in the payload.
+	compressed bool
 }
 
 func (m *measure) value(valueType byte) {
@@ -62,10 +80,23 @@ func (m *measure) value(valueType byte) {
 		m.each(timedFieldBytes, func() { m.count(); m.element(); m.element() })
 	case typeHashListpackEx:
 		m.skip(8)
-		m.packed()
-	case typeListZiplist, typeSetIntset, typeSetListpack, typeZSetZiplist, typeZSetListpack,
-		typeHashZipmap, typeHashZiplist, typeHashListpack:
-		m.packed()
+		m.packed(listpackCount, 3, 0, timedFieldBytes)
+	case typeListZiplist:
+		m.element()
+	case typeSetIntset:
+		m.packed(intsetCount, 1, m.limits.SetMaxIntsetEntries, elementBytes)
+	case typeSetListpack:
+		m.packed(listpackCount, 1, 0, elementBytes)
+	case typeZSetListpack:
+		m.packed(listpackCount, 2, m.limits.ZsetMaxListpackEntries, elementBytes)
+	case typeZSetZiplist:
+		m.packed(ziplistCount, 2, m.limits.ZsetMaxListpackEntries, elementBytes)
+	case typeHashListpack:
+		m.packed(listpackCount, 2, m.limits.HashMaxListpackEntries, elementBytes)
+	case typeHashZiplist:
+		m.packed(ziplistCount, 2, m.limits.HashMaxListpackEntries, elementBytes)
+	case typeHashZipmap:
+		m.packed(func([]byte) (int64, bool) { return 0, false }, 2, 0, elementBytes)
 	case typeHashDump, typeHashDumpPacked:
 		m.templateHash(valueType)
 	case typeStream1, typeStream2, typeStream3, typeStream4, typeStream5, typeStreamOwn:
@@ -113,17 +144,22 @@ func (m *measure) blob() int64 {
 	}
 	n, special, _, err := m.src.length()
 	var compressed uint64
+	end := func(length uint64) {
+		from := m.src.pos
+		m.skip(length)
+		m.stored, m.compressed = m.src.buf[from:m.src.pos], special
+	}
 	switch {
 	case err != nil || special && n > encLZF:
 		m.failed = true
 	case !special:
-		m.skip(n)
+		end(n)
 	case n == encLZF:
 		compressed, n = m.count(), m.count()
-		m.skip(compressed)
+		end(compressed)
 		m.failed = m.failed || !lzfFits(int(compressed), n)
 	default: // An integer of 1, 2 or 4 bytes.
-		m.skip(1 << (n - encInt8))
+		end(1 << (n - encInt8))
 		n = 8
 	}
 	if m.failed {
@@ -140,12 +176,37 @@ func (m *measure) element() {
 	m.temporary = max(m.temporary, n+n/8)
 }
 
-// packed measures a collection in one string. The decoder converts it to a table if it exceeds the
-// limits for packed collections.
-func (m *measure) packed() {
-	const shortestElement = 4 // Few distinct elements are shorter.
+// packed measures a collection in one string, which has that many items for each element. If it has
+// more than mostPacked elements, the decoder converts it to a table.
+func (m *measure) packed(count func(header []byte) (int64, bool), items int64, mostPacked int, overhead int64) {
+	const shortestItem = 2
 	n := m.blob()
-	m.kept += n / shortestElement * elementBytes
+	var header [10]byte
+	if m.compressed {
+		decompressPrefix(header[:], m.stored)
+	} else {
+		copy(header[:], m.stored)
+	}
+	elements := n / shortestItem / items
+	if claimed, known := count(header[:]); known { // The decoder refuses a wrong count.
+		elements = min(elements, claimed/items)
+	}
+	if elements > int64(mostPacked) {
+		m.kept += elements * overhead
+	}
+	m.temporary = max(m.temporary, 2*n)
+}
+
+// These return the number of items that a header states, unless it is too large for the header.
+func listpackCount(header []byte) (int64, bool) { return shortCount(header[4:]) }
+func ziplistCount(header []byte) (int64, bool)  { return shortCount(header[8:]) }
+func intsetCount(header []byte) (int64, bool) {
+	return int64(binary.LittleEndian.Uint32(header[4:])), true
+}
+
+func shortCount(b []byte) (int64, bool) {
+	n := binary.LittleEndian.Uint16(b)
+	return int64(n), n < math.MaxUint16
 }
 
 // textScore skips a score in the format of Decoder.scoreText.
@@ -158,12 +219,12 @@ func (m *measure) textScore() {
 // templateHash measures a hash in the format of value_template.go.
 func (m *measure) templateHash(valueType byte) {
 	if namesArePacked := m.count() == 0; namesArePacked {
-		m.packed()
+		m.packed(listpackCount, 1, 0, elementBytes)
 	} else {
 		m.each(elementBytes, m.element)
 	}
 	if valueType == typeHashDumpPacked {
-		m.packed()
+		m.element()
 	}
 	for !m.failed {
 		m.element()

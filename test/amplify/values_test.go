@@ -53,6 +53,7 @@ var expanding = []*fixture{
 	{"repetitive hash", []string{"HSET KEY| N " + strings.Repeat(text, 8)}},
 	{"repetitive stream", []string{"|XADD KEY N-0 f " + strings.Repeat(text, 8)}},
 	{"repetitive document", []string{"JSON.SET KEY $ []", `JSON.ARRAPPEND KEY $| "` + strings.Repeat(text, 8) + `"`}},
+	{"empty t-digest", []string{"TDIGEST.CREATE KEY COMPRESSION 25000"}},
 	{"short members", []string{"SADD KEY| N N0 -N -N0 .N"}},
 	{"consumers", []string{"XGROUP CREATE KEY NAME 0 MKSTREAM", "|XGROUP CREATECONSUMER KEY NAME N"}},
 	{"groups", []string{"|XGROUP CREATE KEY N 0 MKSTREAM"}},

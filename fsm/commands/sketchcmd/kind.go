@@ -20,6 +20,7 @@ type kind struct {
 	acl                   command.Categories
 	open                  func(fields []uint64, sections []*paged.Array) (sketch.Sketch, error)
 	errMissing, errExists string
+	preallocates          bool // See keyspace.ObjectType.
 
 	redisVersion int
 	readRedis    func(keyspace.ItemReader) (sketch.Sketch, error)
@@ -50,6 +51,7 @@ var (
 	tdigest = newKind("TDIS-TYPE", "quor-tdig", kind{
 		prefix: "TDIGEST.", acl: command.TDigest, open: sketch.OpenTDigest, readRedis: sketch.ReadRedisTDigest,
 		errMissing: "ERR T-Digest: key does not exist", errExists: "ERR T-Digest: key already exists",
+		preallocates: true,
 	})
 )
 
@@ -57,7 +59,7 @@ func newKind(name, id string, k kind) *kind {
 	k.typ = &keyspace.ObjectType{
 		Name: name, ID: rdb.ModuleID(id, encodingVersion), Level: int(rules.Sketches),
 		Decode: k.decode, Rebuild: k.rebuild, Module: "bf",
-		Redis: redisCodec{&k}, RedisID: rdb.ModuleID(name, 0),
+		Redis: redisCodec{&k}, RedisID: rdb.ModuleID(name, 0), Preallocates: k.preallocates,
 	}
 	return &k
 }
