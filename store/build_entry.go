@@ -203,12 +203,10 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	// The following limits enforce the memory limit of the process, not maxmemory
 	// (memory_share.go). If memory is low, commands that Redis flags as denyoom are refused. If it
 	// is nearly gone, so are others that may allocate, such as EXPIRE.
-	if headroom.Low(copies * requestBytes(reqs)) {
-		if s.limits = append(s.limits, fsm.DenyMemory()); headroom.InReserve() {
+	if low, inReserve := g.followerMemory.shortage(copies * requestBytes(reqs)); low {
+		if s.limits = append(s.limits, fsm.DenyMemory()); inReserve {
 			s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.DenyGrowth()}, level)...)
 		}
-	} else if g.followerMemory.short() {
-		s.limits = append(s.limits, fsm.DenyMemory())
 	} else if room := g.growthLimit(reqs); mayOutgrow(reqs, room) {
 		s.limits = slices.Insert(s.limits, 0, g.machine.LimitGrowth(room)) // A later maxmemory limit overrides it.
 	}

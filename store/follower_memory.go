@@ -25,6 +25,8 @@ type followerMemory struct {
 	asking  atomic.Bool
 	// fullAt is the size of this process's data when a follower became short, or 0 if none is.
 	fullAt atomic.Int64
+	// inReserve means that the follower has also used up a part of its reserve (headroom.InReserve).
+	inReserve atomic.Bool
 }
 
 // short reports whether the data must not grow. Deleting data permits writes again at once, without
@@ -32,6 +34,13 @@ type followerMemory struct {
 func (f *followerMemory) short() bool {
 	at := f.fullAt.Load()
 	return at != 0 && headroom.Data() > at-leastShare
+}
+
+// shortage reports whether this process or a follower is low on memory, after bytes more, and whether
+// one of them has begun to use its reserve.
+func (f *followerMemory) shortage(bytes int64) (low, inReserve bool) {
+	here, there := headroom.Low(bytes), f.short()
+	return here || there, here && headroom.InReserve() || there && f.inReserve.Load()
 }
 
 // checkFollowers starts asking the followers if the shard has grown enough. Only the proposer calls it.
@@ -48,8 +57,8 @@ func (g *Group) checkFollowers() {
 		defer f.fullAt.Store(0)
 		for g.Serving() != 0 {
 			data := max(headroom.Data(), 1)
-			node := g.opt.ShortOfMemory(g.memberNodes(), g.ID())
-			if node == "" {
+			node, inReserve := g.opt.ShortOfMemory(g.memberNodes(), g.ID())
+			if f.inReserve.Store(inReserve); node == "" {
 				return
 			}
 			if f.fullAt.CompareAndSwap(0, data) {

@@ -94,8 +94,8 @@ type GroupOptions struct {
 	// is not zero, only the nodes that apply its log count. It may block, and may be nil.
 	ReserveAt func(nodes []string, shard uint32, bytes int64) (release func(), ok bool)
 	// ShortOfMemory returns one of the nodes that applies the shard's log and cannot store more data,
-	// or "". It may block, and may be nil.
-	ShortOfMemory func(nodes []string, shard uint32) (node string)
+	// or "", and whether one has begun to use its reserve. It may block, and may be nil.
+	ShortOfMemory func(nodes []string, shard uint32) (node string, inReserve bool)
 
 	// SnapshotTurn, if set, is called before a large snapshot, and end after it. Unless force is set,
 	// it may postpone the snapshot by returning false. It may block for a few seconds.

@@ -49,10 +49,10 @@ func (s *shardState) growthLimit(reqs []*request) int64 {
 
 // captureRoom returns the fsm.Header.CaptureRoom for an entry. The caller holds the shard's lock.
 func (s *shardState) captureRoom(reqs []*request) int64 {
-	switch {
-	case len(s.machine.Captures().Definitions()) == 0:
+	if len(s.machine.Captures().Definitions()) == 0 {
 		return 0
-	case headroom.Low(0) && headroom.InReserve():
+	}
+	if _, inReserve := s.followerMemory.shortage(0); inReserve {
 		return fsm.NoCaptureRoom
 	}
 	return max(s.allowance(reqs), headroom.Allowance()/4)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/headroom"
@@ -39,8 +40,8 @@ type memoryRequest struct {
 	ID    uint64 `json:"id"`
 	Shard uint32 `json:"shard,omitempty"` // If set, only a node that applies its log needs memory.
 	Bytes uint64 `json:"bytes,omitempty"` // Zero releases the reservation.
-	// Limit, if set, is the sender's memory limit. The request then reserves nothing, and is declined
-	// if the node is short of memory; see ShortOfMemory.
+	// Limit, if set, is the sender's memory limit. The request then reserves nothing, and its reply is
+	// a shortage; see ShortOfMemory.
 	Limit int64 `json:"limit,omitempty"`
 }
 
@@ -71,19 +72,38 @@ func (c *Core) ReserveAt(nodes []string, shard uint32, bytes int64) (release fun
 	}
 }
 
-// ShortOfMemory returns one of the other nodes that applies the shard's log and is short of memory,
-// or "". It ignores a node whose limit is clearly lower than this one's, so that one small or
-// overloaded machine cannot stop all writes.
-func (c *Core) ShortOfMemory(nodes []string, shard uint32) (node string) {
+// shortage is a node's answer to ShortOfMemory.
+type shortage struct {
+	Low       bool `json:"low,omitempty"`
+	InReserve bool `json:"inReserve,omitempty"`
+}
+
+// ShortOfMemory implements store.GroupOptions.ShortOfMemory. It ignores a node whose limit is clearly
+// lower than this one's, so that one small or overloaded machine cannot stop all writes.
+func (c *Core) ShortOfMemory(nodes []string, shard uint32) (node string, inReserve bool) {
 	req := memoryRequest{Shard: shard, Limit: max(headroom.EffectiveLimit(), 1)}
+	var worse atomic.Bool
 	short := nodesWhere(c.connectedOthers(nodes), func(to *slots.Node) bool {
-		granted, err := c.askForMemory(to, req)
-		return err == nil && !granted
+		var s shortage
+		if err := c.askAboutMemory(to, req, &s); err == nil && s.InReserve {
+			worse.Store(true)
+		}
+		return s.Low
 	})
 	if len(short) == 0 {
-		return ""
+		return "", false
 	}
-	return short[0].ID
+	return short[0].ID, worse.Load()
+}
+
+// ownShortage answers ShortOfMemory.
+func (c *Core) ownShortage(ctx context.Context, req memoryRequest) shortage {
+	if c.Groups()[req.Shard] == nil || headroom.EffectiveLimit() < req.Limit/8*7 {
+		return shortage{}
+	}
+	c.catchUpIfShort(ctx, req.Limit/16)
+	low := headroom.Low(0)
+	return shortage{low, low && headroom.InReserve()}
 }
 
 func (c *Core) connectedOthers(nodes []string) (others []*slots.Node) {
@@ -130,20 +150,22 @@ func (c *Core) isAlive(to *slots.Node) bool {
 
 // lacksMemory sends a request, and reports whether the node has declined it or is too slow.
 func (c *Core) lacksMemory(to *slots.Node, req memoryRequest) bool {
-	granted, err := c.askForMemory(to, req)
-	if err != nil { // Other errors include that of an earlier release, which lacks the service.
+	var granted bool
+	if err := c.askAboutMemory(to, req, &granted); err != nil {
+		// Other errors include that of an earlier release, which lacks the service.
 		return errors.Is(err, peer.ErrTimeout)
 	}
 	return !granted
 }
 
-func (c *Core) askForMemory(to *slots.Node, req memoryRequest) (granted bool, err error) {
+func (c *Core) askAboutMemory(to *slots.Node, req memoryRequest, reply any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), memoryCallTimeout)
 	defer cancel()
-	if err = c.Call(ctx, to.ID, to.PeerAddr(), SvcReserve, req, &granted); err != nil && ctx.Err() != nil {
-		err = peer.ErrTimeout
+	err := c.Call(ctx, to.ID, to.PeerAddr(), SvcReserve, req, reply)
+	if err != nil && ctx.Err() != nil {
+		return peer.ErrTimeout
 	}
-	return granted, err
+	return err
 }
 
 // A remoteReservation is memory that this node keeps for another node's command.
@@ -161,9 +183,8 @@ func (c *Core) ServeReserve(ctx context.Context, _ string, body []byte) ([]byte,
 	const beyondAnyMachine = 1 << 50 // The meter's sums must not overflow.
 	bytes, groups := int64(min(req.Bytes, beyondAnyMachine)), c.Groups()
 	switch held, found := c.reservations.Load(req.ID); {
-	case req.Limit > 0 && groups[req.Shard] != nil && headroom.EffectiveLimit() >= req.Limit/8*7:
-		c.catchUpIfShort(ctx, req.Limit/16)
-		return json.Marshal(!headroom.Low(0))
+	case req.Limit > 0:
+		return json.Marshal(c.ownShortage(ctx, req))
 	case found && bytes == 0:
 		c.catchUpIfShort(ctx, held.(*remoteReservation).bytes) // The command may not have run here yet.
 		c.endReservation(req.ID)

@@ -31,6 +31,7 @@ const (
 	// the node has no contact with a leader.
 	SvcHeard byte = 188
 	// SvcReserve reserves memory for a large command, or releases it: memoryRequest -> boolean.
+	// With a Limit, it reports whether memory is short: memoryRequest -> shortage.
 	SvcReserve byte = 197
 	// SvcClock reads the clock: nothing -> Unix nanoseconds (8 bytes). Older releases reject it, so
 	// their clocks are ignored.

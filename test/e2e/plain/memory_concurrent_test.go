@@ -116,6 +116,8 @@ func TestMemoryLimitOfFollower(t *testing.T) {
 	if role, _ := e2e.InfoOf(n.Addr(follower), "replication", "role"); role == "master" {
 		follower = 2
 	}
+	n.pipeline(10_000, "XADD jobs * f v")
+	n.pipeline(100, "XGROUP CREATE jobs {i} 0")
 	var clients []*wire.Conn
 	for range 16 {
 		conn := e2e.DialNode(t, n.Cluster, follower)
@@ -129,8 +131,12 @@ func TestMemoryLimitOfFollower(t *testing.T) {
 	batch := 0
 	for ; write(batch) == 0; batch++ {
 	}
-	if e2e.Must(t, n.Node(follower).Crashed()); batch < 60 {
-		t.Fatalf("only %d MB were accepted", batch)
+	refused := 0 // Pending entries take memory too, although maxmemory never refuses them.
+	for group := 1; group <= 100 && refused == 0; group++ {
+		refused = n.pipeline(10, fmt.Sprintf("XREADGROUP GROUP %d c COUNT 1000 STREAMS jobs >", group))
+	}
+	if e2e.Must(t, n.Node(follower).Crashed()); batch < 60 || refused == 0 {
+		t.Fatalf("%d MB were accepted, and %d reads of jobs were refused", batch, refused)
 	}
 	for _, conn := range clients {
 		e2e.Do(t, conn, "DISCARD")
