@@ -35,7 +35,8 @@ func DumpMemory(payload []byte, limits *keyspace.Limits) int64 {
 	m.value(payload[0])
 	// The size of such a value follows from its parameters, which only its type can read.
 	const decodable = 4 << 20
-	if t := keyspace.ObjectTypeByID(DumpedModuleID(payload)); t != nil && t.Preallocates && m.kept < decodable {
+	t := keyspace.ObjectTypeByID(DumpedModuleID(payload))
+	if t != nil && t.Preallocates && m.kept < decodable {
 		if v, err := ParseLenientDump(payload, limits); err == nil {
 			size := int64(v.MemUsage())
 			m.kept, m.temporary = max(m.kept, size), max(m.temporary, 4*size) // Each decoding leaves garbage.
@@ -178,7 +179,7 @@ func (m *measure) element() {
 
 // packed measures a collection in one string, which has that many items for each element. If it has
 // more than mostPacked elements, the decoder converts it to a table.
-func (m *measure) packed(count func(header []byte) (int64, bool), items int64, mostPacked int, overhead int64) {
+func (m *measure) packed(count itemCount, items int64, mostPacked int, overhead int64) {
 	const shortestItem = 2
 	n := m.blob()
 	var header [10]byte
@@ -197,9 +198,13 @@ func (m *measure) packed(count func(header []byte) (int64, bool), items int64, m
 	m.temporary = max(m.temporary, 2*n)
 }
 
-// These return the number of items that a header states, unless it is too large for the header.
+// An itemCount returns the number of items that a header states, unless it is too large for that.
+type itemCount func(header []byte) (n int64, known bool)
+
 func listpackCount(header []byte) (int64, bool) { return shortCount(header[4:]) }
-func ziplistCount(header []byte) (int64, bool)  { return shortCount(header[8:]) }
+
+func ziplistCount(header []byte) (int64, bool) { return shortCount(header[8:]) }
+
 func intsetCount(header []byte) (int64, bool) {
 	return int64(binary.LittleEndian.Uint32(header[4:])), true
 }
