@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 
 	"github.com/quorate/quorate/fsm/catalog"
@@ -83,4 +84,27 @@ func TestStreamDoesNotGrowWithoutRoom(t *testing.T) {
 		t.Errorf("the data has grown by %d bytes", grown)
 	}
 	c.compare()
+}
+
+// TestChangedNamesAreKeptOnce checks that the names of an operation's keys do not retain outgrown
+// buffers.
+func TestChangedNamesAreKeptOnce(t *testing.T) {
+	const keys, length = 20_000, 300
+	var s capturedStep
+	names, name := make([][]byte, keys), make([]byte, length)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for i := range names {
+		name[0] = byte(i)
+		names[i] = s.keep(name)
+	}
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; used > 2*keys*length {
+		t.Errorf("%d bytes of names take %d", keys*length, used)
+	}
+	for i, name := range names {
+		if len(name) != length || name[0] != byte(i) {
+			t.Fatalf("name %d has changed", i)
+		}
+	}
 }

@@ -80,6 +80,17 @@ func (s *capturedStep) find(db int, key []byte) *changedKey {
 	return nil
 }
 
+// keep returns a copy of a key's name that is valid until clear. It begins a new buffer instead of
+// growing a full one, because the earlier copies would retain every outgrown buffer.
+func (s *capturedStep) keep(key []byte) []byte {
+	const largestBuffer = 64 << 10
+	if len(key) > cap(s.names)-len(s.names) {
+		s.names = make([]byte, 0, max(len(key), min(2*cap(s.names), largestBuffer)))
+	}
+	s.names = append(s.names, key...)
+	return s.names[len(s.names)-len(key):]
+}
+
 // clear forgets the changes, after they were recorded or rolled back.
 func (s *capturedStep) clear() {
 	if s.index != nil || cap(s.names)+cap(s.encoded) > knob.KeptBuffer.Of(keepFeed) {
@@ -118,8 +129,7 @@ func (c Captures) changed(db int, key []byte) *changedKey {
 	if foreign && !m.KeyLoans.step.has(db, key) {
 		return nil
 	}
-	s.names = append(s.names, key...)
-	s.keys = append(s.keys, changedKey{db: db, key: s.names[len(s.names)-len(key):], captures: set, event: "changed"})
+	s.keys = append(s.keys, changedKey{db: db, key: s.keep(key), captures: set, event: "changed"})
 	return &s.keys[len(s.keys)-1]
 }
 
