@@ -76,6 +76,9 @@ func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 	if op.Writes() {
 		own = (copies-1)*int64(opBytes(op)) + op.StoredBytes()
 	}
+	if own >= headroom.Asking/2 {
+		own += s.captureBytes(op)
+	}
 	if !op.HasDemand() {
 		return own, 0 // Most operations need not wait for the lock.
 	}
@@ -96,6 +99,16 @@ func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 		return own + demand, 0
 	}
 	return own, demand
+}
+
+// captureBytes returns the memory for listing the keys of a write while it runs, if there are change
+// captures. That list has each name twice, and the encoded changes have it again.
+func (s *shardState) captureBytes(op *fsm.Op) (bytes int64) {
+	const perKey, nameCopies = 256, 4
+	if s.usable(func(m *fsm.Machine) bool { return len(m.Captures().Definitions()) > 0 }) {
+		op.Uses(func(_ int, key []byte, _ fsm.Use) { bytes += perKey + nameCopies*int64(len(key)) })
+	}
+	return bytes
 }
 
 // transferCopies returns how many copies of a large value a node may hold while it goes to another
