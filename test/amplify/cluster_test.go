@@ -75,9 +75,10 @@ func TestLimitedCluster(t *testing.T) {
 func restart(t *testing.T, c *harness.Cluster) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	err := errors.Join(c.Kill(0), c.Kill(1), c.Kill(2), c.Restart(0), c.Restart(1), c.Restart(2), c.WaitReady(ctx))
-	for node := range c.Len() {
-		err = errors.Join(err, c.Node(node).Crashed())
+	err := errors.Join(c.Kill(0), c.Kill(1), c.Kill(2), c.Restart(0), c.Restart(1), c.Restart(2))
+	for ready := false; err == nil && !ready; {
+		ready = c.WaitReady(ctx) == nil // It gives up before a long log is replayed.
+		err = errors.Join(ctx.Err(), c.Node(0).Crashed(), c.Node(1).Crashed(), c.Node(2).Crashed())
 	}
 	if err != nil {
 		t.Error("after a restart:", err)
