@@ -18,8 +18,8 @@ import (
 //
 //   - A batch that can be repeated drops its replies, waits for its turn and runs again.
 //   - Any other reply would be lost, so it may exceed the budget up to a ceiling (budget.Final).
-//     Beyond that, it is replaced with an error. The client is closed only if a connection command
-//     has produced the reply, or if even its short replies do not fit.
+//     Beyond that, it is replaced with an error. The client is closed if that is impossible:
+//     a connection command has produced the reply, or a copy of it has failed (resp.Writer.Full).
 //
 // Meanwhile the janitor, a periodic check of all sessions, closes the clients that hold memory
 // without reading.

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// This file estimates the memory for decoding a DUMP payload, without decoding it. The length of a
+// This file estimates the memory for decoding a DUMP payload from its structure. The length of a
 // payload says little: its strings may be compressed, and a short element takes far more memory in
 // a table than in the payload.
 //
@@ -33,7 +33,8 @@ func DumpMemory(payload []byte, limits *keyspace.Limits) int64 {
 	}
 	m := measure{src: source{buf: payload[1 : len(payload)-dumpFooter], eof: io.EOF}, limits: limits}
 	m.value(payload[0])
-	// The size of such a value follows from its parameters, which only its type can read.
+	// A value that preallocates, such as a t-digest, has its size in parameters that only its type
+	// can read. It is therefore decoded here, if its payload is small.
 	const decodable = 4 << 20
 	t := keyspace.ObjectTypeByID(DumpedModuleID(payload))
 	if t != nil && t.Preallocates && m.kept < decodable {

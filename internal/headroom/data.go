@@ -20,7 +20,7 @@ func Account(bytes int64) {
 	}
 }
 
-// Data returns the sum of those changes.
+// Data returns the nominal size of the process's keys and indexes, in bytes.
 func Data() int64 { return data.Load() }
 
 func (r *tracker) account(bytes int64) {
